@@ -31,7 +31,9 @@ public final class AttachmentProblemFinder {
   }
 
   /**
-   * Returns the attachment problems that the given node reports. The host's main node reports the problems of all attachments, because an attachment may be waiting for an array that no node runs. Any node other than the main node reports only on attachments of its own running arrays.
+   * Returns the attachment problems that the given node reports. The host's main node reports the
+   * problems of all attachments, because an attachment may be waiting for an array that no node
+   * runs. Any node other than the main node reports only on attachments of its own running arrays.
    */
   static List<Problem> find(
       List<AttachmentStatus> attachments,

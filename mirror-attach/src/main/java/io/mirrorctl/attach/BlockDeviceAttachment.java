@@ -249,7 +249,8 @@ public final class BlockDeviceAttachment implements Closeable {
 
   private static CommandException attachedAlready(String name, String advice) {
     return new CommandException(
-        ExitCode.FAILED, "%s: this host has already attached the array; %s".formatted(name, advice));
+        ExitCode.FAILED,
+        "%s: this host has already attached the array; %s".formatted(name, advice));
   }
 
   private UsableNodeFinder.Found<NbdDevice> connect(ExclusiveClientAttachLock.Client self)
@@ -288,12 +289,17 @@ public final class BlockDeviceAttachment implements Closeable {
     try {
       Files.writeString(Path.of("/proc/self/oom_score_adj"), "-1000");
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "the kernel may kill this process when memory is low, because the OOM score" + " cannot be set: {0}", e.toString());
+      LOG.log(
+          Level.WARNING,
+          "the kernel may kill this process when memory is low, because the OOM score"
+              + " cannot be set: {0}",
+          e.toString());
     }
   }
 
   /**
-   * Returns a new client ID. The first half of the ID stays the same until this host reboots. Attachments share that half because each attachment process takes over from the previous one.
+   * Returns a new client ID. The first half of the ID stays the same until this host reboots.
+   * Attachments share that half because each attachment process takes over from the previous one.
    */
   private UUID identity() throws IOException {
     UUID start = UUID.fromString(readKernelSetting("random/boot_id"));
@@ -355,9 +361,7 @@ public final class BlockDeviceAttachment implements Closeable {
             env.repeat("check the device of " + name, POLL_INTERVAL, () -> checkDevice(disk)));
   }
 
-  /**
-   * Checks whether another program has disconnected the device or is using it for swap space.
-   */
+  /** Checks whether another program has disconnected the device or is using it for swap space. */
   private void checkDevice(Path disk) {
     if (!lifecycleLock.tryLock()) {
       return;
@@ -476,7 +480,9 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Handles the case in which another program has disconnected the device. This process exits, because a disconnected device only returns errors, just as if the process had been killed. Attaching the array again creates a new device.
+   * Handles the case in which another program has disconnected the device. This process exits,
+   * because a disconnected device only returns errors, just as if the process had been killed.
+   * Attaching the array again creates a new device.
    */
   private void deviceEnded() {
     if (device.isPresent() && !ending) {
@@ -558,7 +564,8 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Deletes the attachment's files. The absence of the files signals that no data was lost. After this call, state changes are no longer written to the state file.
+   * Deletes the attachment's files. The absence of the files signals that no data was lost. After
+   * this call, state changes are no longer written to the state file.
    */
   private synchronized void deleteFiles() throws IOException {
     listed = false;

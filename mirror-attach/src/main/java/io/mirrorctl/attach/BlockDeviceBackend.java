@@ -282,7 +282,9 @@ public enum BlockDeviceBackend {
       throws IOException;
 
   /**
-   * Fails all current and future requests of the device. The requests fail even if a process still has the device's request descriptor open. A process that holds the descriptor might be suspended, or might be blocked on the device itself.
+   * Fails all current and future requests of the device. The requests fail even if a process still
+   * has the device's request descriptor open. A process that holds the descriptor might be
+   * suspended, or might be blocked on the device itself.
    */
   abstract void abort(Path directory, Optional<Path> device, Env env) throws IOException;
 

@@ -22,7 +22,10 @@ import java.util.function.Supplier;
 /**
  * The Unix socket on which a stopping server asks an attachment to write back its cached data.
  *
- * <p>The server requests a writeback simply by connecting. The attachment sends one byte per second as a heartbeat, and closes the connection when the writeback has finished or stalled. The server cannot call {@code sync} itself. If the array is stalled, {@code sync} hangs uninterruptibly and would prevent the restart that ends the stall.
+ * <p>The server requests a writeback simply by connecting. The attachment sends one byte per second
+ * as a heartbeat, and closes the connection when the writeback has finished or stalled. The server
+ * cannot call {@code sync} itself. If the array is stalled, {@code sync} hangs uninterruptibly and
+ * would prevent the restart that ends the stall.
  */
 final class WritebackRequestSocket implements Closeable {
   private static final System.Logger LOG = System.getLogger(WritebackRequestSocket.class.getName());
@@ -86,7 +89,10 @@ final class WritebackRequestSocket implements Closeable {
               });
       while (!Await.ends(done, HEARTBEAT)) {
         if (!advancing.getAsBoolean()) {
-          LOG.log(Level.WARNING, "the writeback of cached data has stalled, so the server that is shutting" + " down no longer waits for it");
+          LOG.log(
+              Level.WARNING,
+              "the writeback of cached data has stalled, so the server that is shutting"
+                  + " down no longer waits for it");
           return;
         }
         server.write(ByteBuffer.allocate(1));

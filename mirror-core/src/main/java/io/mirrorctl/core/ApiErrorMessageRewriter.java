@@ -30,9 +30,7 @@ public final class ApiErrorMessageRewriter {
 
   private final Map<String, String> methods;
 
-  /**
-   * Creates a rewriter from a map of command-line flags to their replacement text.
-   */
+  /** Creates a rewriter from a map of command-line flags to their replacement text. */
   public ApiErrorMessageRewriter(Map<String, String> methods) {
     this.methods = Map.copyOf(methods);
   }

@@ -4,7 +4,9 @@ import io.mirrorctl.dlm.lock.LockMode;
 import java.io.IOException;
 
 /**
- * Thrown when a lock conversion would deadlock. The conversion would have to queue behind an earlier request, which is itself waiting for this handle's lock. For example, this deadlock occurs when two readers both upgrade. The handle keeps its mode.
+ * Thrown when a lock conversion would deadlock. The conversion would have to queue behind an
+ * earlier request, which is itself waiting for this handle's lock. For example, this deadlock
+ * occurs when two readers both upgrade. The handle keeps its mode.
  */
 public final class ConversionDeadlockException extends IOException {
   private static final long serialVersionUID = 1;

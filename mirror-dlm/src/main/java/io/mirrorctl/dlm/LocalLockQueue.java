@@ -22,13 +22,20 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The queue for one lock name within a process. The queue tracks the lock's local holders and its waiting requests.
+ * The queue for one lock name within a process. The queue tracks the lock's local holders and its
+ * waiting requests.
  *
- * <p>Two invariants provide mutual exclusion. First, the modes of the local holders are compatible with each other. Second, the mode of the {@link ProcessSharedClusterLock} includes the mode of every local holder. After every event, {@link #advance} first downgrades the {@link ProcessSharedClusterLock} to the mode that the holders need, and then submits the next request. If a grant arrives after its request was withdrawn, the downgrade also releases that grant.
+ * <p>Two invariants provide mutual exclusion. First, the modes of the local holders are compatible
+ * with each other. Second, the mode of the {@link ProcessSharedClusterLock} includes the mode of
+ * every local holder. After every event, {@link #advance} first downgrades the {@link
+ * ProcessSharedClusterLock} to the mode that the holders need, and then submits the next request.
+ * If a grant arrives after its request was withdrawn, the downgrade also releases that grant.
  *
- * <p>A new request queues behind other processes even if this process already holds the lock in a sufficient mode. Queuing every new request keeps local threads from starving other processes.
+ * <p>A new request queues behind other processes even if this process already holds the lock in a
+ * sufficient mode. Queuing every new request keeps local threads from starving other processes.
  *
- * <p>Callers and the lock manager's event loop both synchronize on this object. No method blocks or runs application code.
+ * <p>Callers and the lock manager's event loop both synchronize on this object. No method blocks or
+ * runs application code.
  */
 final class LocalLockQueue {
   private static final Duration DEFERRAL = Duration.ofMillis(100);
@@ -55,7 +62,8 @@ final class LocalLockQueue {
   private @Nullable LockRequest submitted;
 
   /**
-   * A request that was postponed to avoid a deadlock with another process. The other process is waiting for this node to downgrade its lock. The request is retried later.
+   * A request that was postponed to avoid a deadlock with another process. The other process is
+   * waiting for this node to downgrade its lock. The request is retried later.
    */
   private @Nullable LockRequest deferred;
 
@@ -167,7 +175,8 @@ final class LocalLockQueue {
   }
 
   /**
-   * Releases the cluster-wide lock if it has not been used on this node since the last call. Returns whether the queue can be discarded.
+   * Releases the cluster-wide lock if it has not been used on this node since the last call.
+   * Returns whether the queue can be discarded.
    */
   synchronized boolean retireIfIdle() {
     if (!ended && isUnused() && operation == null && acquisitions == acquisitionsAtLastEviction) {
@@ -246,9 +255,7 @@ final class LocalLockQueue {
     return true;
   }
 
-  /**
-   * Withdraws each expired request that is blocked by a local holder or by an earlier request.
-   */
+  /** Withdraws each expired request that is blocked by a local holder or by an earlier request. */
   private void withdrawExpired() {
     boolean behindWaiter = false;
     for (LocalLockRequest request : requests()) {
@@ -268,7 +275,8 @@ final class LocalLockQueue {
   }
 
   /**
-   * Returns the request to serve next. Returns null if no request is queued, or if the next request must wait for a lock holder on this node.
+   * Returns the request to serve next. Returns null if no request is queued, or if the next request
+   * must wait for a lock holder on this node.
    */
   private @Nullable LocalLockRequest next() {
     for (LocalLockRequest request : priority) {
@@ -281,7 +289,8 @@ final class LocalLockQueue {
   }
 
   /**
-   * Translates a local request into a request for the cluster-wide lock. The requested mode is at least as strong as the node's current mode, so a downgrade can always undo a late grant.
+   * Translates a local request into a request for the cluster-wide lock. The requested mode is at
+   * least as strong as the node's current mode, so a downgrade can always undo a late grant.
    */
   private LockRequest translate(LocalLockRequest request) {
     return new LockRequest(
@@ -347,7 +356,8 @@ final class LocalLockQueue {
   }
 
   /**
-   * Admits a request, together with any new requests directly behind it in the queue whose modes are compatible.
+   * Admits a request, together with any new requests directly behind it in the queue whose modes
+   * are compatible.
    */
   private void admitBatch(LocalLockRequest first, Grant grant) {
     boolean waitedItsTurn = !priority.contains(first);

@@ -30,7 +30,8 @@ final class LocalLockRequest {
   final CompletableFuture<Boolean> granted = new CompletableFuture<>();
 
   /**
-   * Whether the request's timeout has passed. An expired request is granted only if the lock is free. Guarded by the queue's monitor.
+   * Whether the request's timeout has passed. An expired request is granted only if the lock is
+   * free. Guarded by the queue's monitor.
    */
   boolean expired;
 

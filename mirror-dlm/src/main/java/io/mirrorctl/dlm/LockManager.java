@@ -45,13 +45,27 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One node's membership in a cluster, with asynchronous access to locks and broadcasts. Programs that need only locks should start with {@link Locks}. If the node halts, close the instance and join the cluster again.
+ * One node's membership in a cluster, with asynchronous access to locks and broadcasts. Programs
+ * that need only locks should start with {@link Locks}. If the node halts, close the instance and
+ * join the cluster again.
  *
- * <p>An instance provides three services. <ul> <li>{@link #lockspace} provides locks with the modes, conversions, blocking callbacks and value blocks of the Linux DLM. <li>{@link #channel} adds broadcasts that all nodes apply in the same order. <li>{@link #membership} reports the active nodes and this node's lease, and can eject nodes. </ul>
+ * <p>An instance provides three services.
  *
- * <p>All methods block and are thread-safe. Listeners and the dependent stages of futures run on callback threads, even where their documentation specifies the event loop. Callbacks start in the order of their events and normally run one at a time. Later callbacks stop waiting for a callback that runs longer than 250 ms or blocks on one of this instance's futures.
+ * <ul>
+ *   <li>{@link #lockspace} provides locks with the modes, conversions, blocking callbacks and value
+ *       blocks of the Linux DLM.
+ *   <li>{@link #channel} adds broadcasts that all nodes apply in the same order.
+ *   <li>{@link #membership} reports the active nodes and this node's lease, and can eject nodes.
+ * </ul>
  *
- * <p>A lock request, a transaction or an unsent message is withdrawn if its future is cancelled or times out. Lock releases, membership changes and the messages of a transaction always run to completion.
+ * <p>All methods block and are thread-safe. Listeners and the dependent stages of futures run on
+ * callback threads, even where their documentation specifies the event loop. Callbacks start in the
+ * order of their events and normally run one at a time. Later callbacks stop waiting for a callback
+ * that runs longer than 250 ms or blocks on one of this instance's futures.
+ *
+ * <p>A lock request, a transaction or an unsent message is withdrawn if its future is cancelled or
+ * times out. Lock releases, membership changes and the messages of a transaction always run to
+ * completion.
  */
 public final class LockManager implements AutoCloseable {
   private static final System.Logger LOG = DlmLogger.of(LockManager.class);
@@ -84,7 +98,9 @@ public final class LockManager implements AutoCloseable {
   }
 
   /**
-   * Joins the cluster at the ZooKeeper root path that the options specify. The cluster is created if it does not exist.
+   * Joins the cluster at the ZooKeeper root path that the options specify. The cluster is created
+   * if it does not exist.
+   *
    * @param node this node's permanent, unique number, from 1 to 64
    * @throws IOException if the node cannot join
    */
@@ -232,7 +248,10 @@ public final class LockManager implements AutoCloseable {
   }
 
   /**
-   * Joins a lockspace together with its broadcast channel. A member that does not reply to a broadcast in time is ejected from the cluster. This node halts if it cannot apply a message. This node also halts if its first transaction fails after sending a message.
+   * Joins a lockspace together with its broadcast channel. A member that does not reply to a
+   * broadcast in time is ejected from the cluster. This node halts if it cannot apply a message.
+   * This node also halts if its first transaction fails after sending a message.
+   *
    * @param listener is notified when members join or leave
    * @param receiver applies the messages of other nodes, possibly before this method returns
    * @throws IOException if the join fails; after a failed join, the node is not in the lockspace

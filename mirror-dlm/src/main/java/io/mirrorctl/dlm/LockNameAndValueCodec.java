@@ -34,7 +34,8 @@ final class LockNameAndValueCodec {
   }
 
   /**
-   * Returns the stored form of a lock name. Short, plain names remain readable. A long name, or one with special characters, is stored as an underscore followed by a hash.
+   * Returns the stored form of a lock name. Short, plain names remain readable. A long name, or one
+   * with special characters, is stored as an underscore followed by a hash.
    */
   static String resource(String name) {
     if (READABLE.matcher(name).matches()) {

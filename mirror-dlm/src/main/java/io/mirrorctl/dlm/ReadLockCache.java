@@ -34,7 +34,8 @@ final class ReadLockCache {
   }
 
   /**
-   * Records the time of a reply from ZooKeeper. The cache measures the application's idle time from the last reply, so that ZooKeeper's latency does not count as idle time.
+   * Records the time of a reply from ZooKeeper. The cache measures the application's idle time from
+   * the last reply, so that ZooKeeper's latency does not count as idle time.
    */
   void replied(long nowMillis) {
     lastActivityMillis = nowMillis;

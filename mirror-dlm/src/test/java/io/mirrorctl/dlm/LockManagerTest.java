@@ -340,7 +340,8 @@ class LockManagerTest {
         LockManager second = LockManager.join(cluster(), 2)) {
       var _ = first.lockspace("a", settings("512"), new LockspaceListener() {});
       assertThatThrownBy(() -> second.lockspace("a", settings("4096"), new LockspaceListener() {}))
-          .hasMessage("lockspace a: the parameter sector is \"4096\" on this node but \"512\" on the other members");
+          .hasMessage(
+              "lockspace a: the parameter sector is \"4096\" on this node but \"512\" on the other members");
     }
   }
 

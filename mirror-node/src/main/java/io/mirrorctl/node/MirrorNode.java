@@ -164,7 +164,8 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Sends a request to the node. In error messages, the given command-line flag is replaced by the name of the given Java method.
+   * Sends a request to the node. In error messages, the given command-line flag is replaced by the
+   * name of the given Java method.
    */
   private <T> T ask(NodeRequest<T> request, String flag, String method) throws IOException {
     return advising(new ApiErrorMessageRewriter(Map.of(flag, method)), () -> node.ask(request));
@@ -245,6 +246,7 @@ public final class MirrorNode implements Closeable {
 
   /**
    * Stops using a member. If a spare is available, it replaces the failed member.
+   *
    * @throws IOException if the member cannot be failed, including when no other member is in sync
    */
   public DiskChange fail(String array, String disk) throws IOException {
@@ -372,8 +374,11 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Stops the arrays and leaves the cluster. This method returns within about a minute, even if ZooKeeper or a disk does not respond.
-   * @throws IOException if the shutdown was not clean; everything is still closed, and the other nodes perform the recovery
+   * Stops the arrays and leaves the cluster. This method returns within about a minute, even if
+   * ZooKeeper or a disk does not respond.
+   *
+   * @throws IOException if the shutdown was not clean; everything is still closed, and the other
+   *     nodes perform the recovery
    */
   @Override
   public void close() throws IOException {

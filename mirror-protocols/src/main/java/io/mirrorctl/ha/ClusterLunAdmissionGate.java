@@ -20,11 +20,19 @@ import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
 /**
- * The gate of a logical unit that several heads serve concurrently. A gate is a cluster lock that a head must hold to admit commands. The gate ensures that this head's copy of the LUN record is current whenever commands are admitted; see docs/protocols/heads.md.
+ * The gate of a logical unit that several heads serve concurrently. A gate is a cluster lock that a
+ * head must hold to admit commands. The gate ensures that this head's copy of the LUN record is
+ * current whenever commands are admitted; see docs/protocols/heads.md.
  *
- * <p>If a head disappears, changes to the LUN record wait until the head is confirmed dead and its array slot has been taken over. Waiting for the takeover ensures that a dead head's write cannot take effect after the LUN record has changed. Commands keep running while a change to the LUN record is waiting. The takeover is followed by the release of everything that the dead head's sessions held.
+ * <p>If a head disappears, changes to the LUN record wait until the head is confirmed dead and its
+ * array slot has been taken over. Waiting for the takeover ensures that a dead head's write cannot
+ * take effect after the LUN record has changed. Commands keep running while a change to the LUN
+ * record is waiting. The takeover is followed by the release of everything that the dead head's
+ * sessions held.
  *
- * <p>The head admits commands only if the node's lease is valid. A command may still complete after the lease has expired. The head therefore checks {@link ClusterLunAdmissionManager#hasLease} immediately before it responds to an initiator.
+ * <p>The head admits commands only if the node's lease is valid. A command may still complete after
+ * the lease has expired. The head therefore checks {@link ClusterLunAdmissionManager#hasLease}
+ * immediately before it responds to an initiator.
  */
 public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   private static final System.Logger LOG =
@@ -75,7 +83,11 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   /**
    * Adds this node to the heads that serve an array as a LUN.
    *
-   * <p>Another head may hold the LUN's gate lock for a long time. For example, a head that dies while changing the LUN record holds the gate until its death is confirmed. This method returns even if the gate is unavailable or the LUN record {@linkplain LunRecordAccessor#isLost is lost}. The logical unit starts admitting commands as soon as it can.
+   * <p>Another head may hold the LUN's gate lock for a long time. For example, a head that dies
+   * while changing the LUN record holds the gate until its death is confirmed. This method returns
+   * even if the gate is unavailable or the LUN record {@linkplain LunRecordAccessor#isLost is
+   * lost}. The logical unit starts admitting commands as soon as it can.
+   *
    * @param identity the identity that the logical unit uses until its record is known
    * @throws IOException if the record cannot be used, or this node is out of the cluster
    */
@@ -135,7 +147,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Makes one attempt to start serving, and returns false on failure. This method holds the {@link #use} lock only briefly, because a thread that closes the gate needs the same lock.
+   * Makes one attempt to start serving, and returns false on failure. This method holds the {@link
+   * #use} lock only briefly, because a thread that closes the gate needs the same lock.
    */
   private boolean tryToBegin() {
     // Wait for any change to the LUN record that began before the record was lost.
@@ -198,7 +211,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Writes the initial LUN record when this head starts a LUN that no head is serving. Returns an empty result if another head uses the LUN.
+   * Writes the initial LUN record when this head starts a LUN that no head is serving. Returns an
+   * empty result if another head uses the LUN.
    */
   private Optional<LunRecord> start(long deadline) throws IOException {
     if (!lock.takeTurn(deadline)) {

@@ -24,9 +24,12 @@ import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.concurrent.TimeUnit;
 
 /**
- * This node's membership in the cluster's group of iSCSI heads, for one incarnation of the node. The {@linkplain ClusterLunAdmissionGate gates} of all LUNs on the node keep their shared state in this object.
+ * This node's membership in the cluster's group of iSCSI heads, for one incarnation of the node.
+ * The {@linkplain ClusterLunAdmissionGate gates} of all LUNs on the node keep their shared state in
+ * this object.
  *
- * <p>Threading: may be called from any thread except the node's event loop, because the methods wait for that loop.
+ * <p>Threading: may be called from any thread except the node's event loop, because the methods
+ * wait for that loop.
  */
 public final class ClusterLunAdmissionManager implements Closeable {
   private static final System.Logger LOG =
@@ -93,7 +96,8 @@ public final class ClusterLunAdmissionManager implements Closeable {
                       + " value on all nodes")
                   .formatted(what, parameter, ours, theirs));
       case JoinOutcome.Full(int members, int _) ->
-          throw new IOException("%s: the limit of %d nodes has been reached".formatted(what, members));
+          throw new IOException(
+              "%s: the limit of %d nodes has been reached".formatted(what, members));
       case JoinOutcome.Halted(String reason) -> throw new IOException(what + ": " + reason);
     }
   }
@@ -261,7 +265,8 @@ public final class ClusterLunAdmissionManager implements Closeable {
   }
 
   /**
-   * Returns whether the incarnation belongs to a dead head. This method consults the heads' lockspace, which may be more up to date than this node's view of the cluster.
+   * Returns whether the incarnation belongs to a dead head. This method consults the heads'
+   * lockspace, which may be more up to date than this node's view of the cluster.
    */
   private boolean isDeadHead(long incarnation) {
     return lockspace.view().slots().stream()

@@ -70,7 +70,9 @@ final class ClusterLunStore implements LunRecordStore {
   }
 
   /**
-   * Loads a record that must exist. If the record is missing, this method waits briefly, because another head may be about to restore the record from its own copy.
+   * Loads a record that must exist. If the record is missing, this method waits briefly, because
+   * another head may be about to restore the record from its own copy.
+   *
    * @throws LostException if no head restores the record
    */
   LunRecord known() throws IOException {

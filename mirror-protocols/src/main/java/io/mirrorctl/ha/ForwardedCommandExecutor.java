@@ -30,9 +30,14 @@ import org.jspecify.annotations.Nullable;
 /**
  * The executor of the commands that the other head forwards to this head over one connection.
  *
- * <p>This head starts a modifying command only if the initiator is certain to be still waiting for it. With each command, the other head reports how long the initiator is certain to wait (the validity period). Each command also carries a deadline for starting it. Each command refers to the latest ping that the other head had received from this head. The validity period and the start deadline both count from the time at which this head sent the ping.
+ * <p>This head starts a modifying command only if the initiator is certain to be still waiting for
+ * it. With each command, the other head reports how long the initiator is certain to wait (the
+ * validity period). Each command also carries a deadline for starting it. Each command refers to
+ * the latest ping that the other head had received from this head. The validity period and the
+ * start deadline both count from the time at which this head sent the ping.
  *
- * <p>Threading: {@link #received} is called by the reader thread. Commands that arrive together start together. If a command has to block, it gets its own thread.
+ * <p>Threading: {@link #received} is called by the reader thread. Commands that arrive together
+ * start together. If a command has to block, it gets its own thread.
  */
 final class ForwardedCommandExecutor {
   private static final System.Logger LOG =
@@ -43,15 +48,14 @@ final class ForwardedCommandExecutor {
   /** The direction of a command for which the other head supplies data. */
   static final int SENDS = 0;
 
-  /**
-   * The transfer direction in which the other head receives the command's data into a buffer.
-   */
+  /** The transfer direction in which the other head receives the command's data into a buffer. */
   static final int RECEIVES = 1;
 
   private static final int MAX_COMMANDS = 128;
 
   /**
-   * The maximum number of sessions. In practice, a head runs out of memory before it reaches this limit.
+   * The maximum number of sessions. In practice, a head runs out of memory before it reaches this
+   * limit.
    */
   private static final int MAX_SESSIONS = 64 << 10;
 
@@ -171,7 +175,9 @@ final class ForwardedCommandExecutor {
     private volatile boolean begun;
 
     /**
-     * This head's decision on whether to serve a visit. A visit is a command that another head forwarded because it expects this head to own the command's range. The value is null for any other kind of command.
+     * This head's decision on whether to serve a visit. A visit is a command that another head
+     * forwarded because it expects this head to own the command's range. The value is null for any
+     * other kind of command.
      */
     private volatile @Nullable Visit visit;
 
@@ -255,9 +261,7 @@ final class ForwardedCommandExecutor {
           : Math.ceilDiv(there.length(), AlignedBuffers.ALIGNMENT);
     }
 
-    /**
-     * Fetches the command's data, if any, from the other head. Does not block.
-     */
+    /** Fetches the command's data, if any, from the other head. Does not block. */
     void fetch() {
       if (!sends) {
         link.begin(this::start);

@@ -34,7 +34,8 @@ record ForwardedCommandResult(
   static final ForwardedCommandResult AGAIN = new ForwardedCommandResult(null, null, 0, 0, null);
 
   /**
-   * The possible outcomes of a visit, which is a command forwarded to the head that owns the command's block range. The outcomes are ordered by wire code, starting at 1.
+   * The possible outcomes of a visit, which is a command forwarded to the head that owns the
+   * command's block range. The outcomes are ordered by wire code, starting at 1.
    */
   private static final ImmutableList<Visit> VISITS =
       ImmutableList.of(Visit.REFUSED, Visit.SERVED, Visit.LAST);

@@ -39,9 +39,14 @@ import org.jspecify.annotations.Nullable;
 /**
  * A sender that forwards this head's commands to the other head over one connection.
  *
- * <p>Each command has a validity period, during which the initiator is certain to keep waiting for it. The LUN's master head starts a modification only within the command's validity period. If the link goes down, this head only has to wait for the validity period to end, because the master never starts an expired command.
+ * <p>Each command has a validity period, during which the initiator is certain to keep waiting for
+ * it. The LUN's master head starts a modification only within the command's validity period. If the
+ * link goes down, this head only has to wait for the validity period to end, because the master
+ * never starts an expired command.
  *
- * <p>Commands are sent as soon as their batch is submitted. Delaying commands to form larger writes would save system calls, but would increase latency. Each saved system call would also cost a thread switch.
+ * <p>Commands are sent as soon as their batch is submitted. Delaying commands to form larger writes
+ * would save system calls, but would increase latency. Each saved system call would also cost a
+ * thread switch.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -89,12 +94,16 @@ final class ForwardedCommandSender {
   private final Map<NexusSession, Long> announced = new ConcurrentHashMap<>();
 
   /**
-   * Whether the other head may support visits. A visit is a command that is forwarded to the head that owns the command's block range. A head that runs an earlier release takes ownership of the range instead of using visits.
+   * Whether the other head may support visits. A visit is a command that is forwarded to the head
+   * that owns the command's block range. A head that runs an earlier release takes ownership of the
+   * range instead of using visits.
    */
   private volatile boolean knowsVisits = true;
 
   /**
-   * Whether the last poll found that a command forwarded to a range's owner is overdue. As long as this flag is set, this head acquires ranges itself instead of forwarding commands to their owner.
+   * Whether the last poll found that a command forwarded to a range's owner is overdue. As long as
+   * this flag is set, this head acquires ranges itself instead of forwarding commands to their
+   * owner.
    */
   private volatile boolean isHeldUp;
 
@@ -278,7 +287,8 @@ final class ForwardedCommandSender {
     private @Nullable RemoteBufferHandle loan;
 
     /**
-     * The deadline for the other head to start the command, measured on this head's monotonic clock.
+     * The deadline for the other head to start the command, measured on this head's monotonic
+     * clock.
      */
     private volatile long until;
 
@@ -414,7 +424,8 @@ final class ForwardedCommandSender {
     }
 
     /**
-     * Returns the result of the command. Returns null if the initiator must first confirm that it is still waiting for the command.
+     * Returns the result of the command. Returns null if the initiator must first confirm that it
+     * is still waiting for the command.
      */
     @Nullable ScsiResult outcome() throws DeviceException {
       ForwardedCommandResult end = result;
@@ -430,7 +441,8 @@ final class ForwardedCommandSender {
     }
 
     /**
-     * Processes the outcome of a command that was forwarded to the head that owns the command's range. Returns whether this head must execute the command itself.
+     * Processes the outcome of a command that was forwarded to the head that owns the command's
+     * range. Returns whether this head must execute the command itself.
      */
     private boolean hasFailed(ForwardedCommandResult end) {
       if (end.visit() == null) {

@@ -27,11 +27,18 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * The gate of one LUN: a cluster lock that controls when heads may admit commands. A head holds this lock in PR mode to admit commands, and in EX mode to change the LUN record. The lock's value block holds the version of the LUN record.
+ * The gate of one LUN: a cluster lock that controls when heads may admit commands. A head holds
+ * this lock in PR mode to admit commands, and in EX mode to change the LUN record. The lock's value
+ * block holds the version of the LUN record.
  *
- * <p>Before a head requests the gate in EX mode, it acquires a second lock, called the turn lock. The turn lock ensures that only one head at a time requests EX, in order of arrival. A head that holds the gate in NL mode waits only for PR, and therefore sees every version of the record. With two heads, a change to the record costs five commits: four by the changing head and one by the other head.
+ * <p>Before a head requests the gate in EX mode, it acquires a second lock, called the turn lock.
+ * The turn lock ensures that only one head at a time requests EX, in order of arrival. A head that
+ * holds the gate in NL mode waits only for PR, and therefore sees every version of the record. With
+ * two heads, a change to the record costs five commits: four by the changing head and one by the
+ * other head.
  *
- * <p>Threading: may be used by one thread at a time. An {@link IOException} means that this head no longer participates in the lockspace.
+ * <p>Threading: may be used by one thread at a time. An {@link IOException} means that this head no
+ * longer participates in the lockspace.
  */
 final class LunAdmissionLock {
   private static final long POLL_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
@@ -74,7 +81,8 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Converts the gate lock to null (NL) mode, which stops this head from admitting commands. After the conversion, other heads no longer assume that this head has the LUN record.
+   * Converts the gate lock to null (NL) mode, which stops this head from admitting commands. After
+   * the conversion, other heads no longer assume that this head has the LUN record.
    */
   void downgradeGate() throws IOException {
     var _ = all(List.of(Step.to(gate, LockMode.NL)));
@@ -105,8 +113,11 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Releases the lock so that another head can acquire it in EX mode, and then waits to regain it in PR mode.
-   * @param left returns whether this head no longer needs the lock. The wait can be long, because a dead head may hold EX until its death is confirmed
+   * Releases the lock so that another head can acquire it in EX mode, and then waits to regain it
+   * in PR mode.
+   *
+   * @param left returns whether this head no longer needs the lock. The wait can be long, because a
+   *     dead head may hold EX until its death is confirmed
    */
   ValueBlock yieldToExclusive(BooleanSupplier left) throws IOException {
     // Queue behind the EX request. Otherwise, one of several heads could always regain PR before
@@ -136,7 +147,10 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Acquires the gate (the cluster lock that admits commands) in EX mode. This method waits until no other head has a command in progress. The caller must hold the {@code turn} lock, which lets only one head at a time request EX mode.
+   * Acquires the gate (the cluster lock that admits commands) in EX mode. This method waits until
+   * no other head has a command in progress. The caller must hold the {@code turn} lock, which lets
+   * only one head at a time request EX mode.
+   *
    * @return false if the gate was not granted by the deadline or the thread was interrupted
    */
   boolean takeExclusive(long deadline) throws IOException {
@@ -254,7 +268,8 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Releases the locks permanently. The last head to leave zeroes the value block, so that the store keeps no data for the lock.
+   * Releases the locks permanently. The last head to leave zeroes the value block, so that the
+   * store keeps no data for the lock.
    */
   void close() throws IOException {
     if (closed) {

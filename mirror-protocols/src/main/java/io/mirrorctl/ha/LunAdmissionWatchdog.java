@@ -70,7 +70,8 @@ final class LunAdmissionWatchdog {
   }
 
   /**
-   * Ejects the heads whose lock mode conflicts with the requested mode. This method ejects heads only if the cluster is stable.
+   * Ejects the heads whose lock mode conflicts with the requested mode. This method ejects heads
+   * only if the cluster is stable.
    */
   void eject(String resource, LockMode wanted) throws IOException {
     if (changed || !isClusterStable()) {

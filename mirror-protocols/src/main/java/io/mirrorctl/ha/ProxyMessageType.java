@@ -23,7 +23,8 @@ enum ProxyMessageType {
   /** A command to execute. */
   EXECUTE(2),
   /**
-   * An update to a forwarded command's validity period. The validity period is the time for which the initiator is certain to keep waiting for the command.
+   * An update to a forwarded command's validity period. The validity period is the time for which
+   * the initiator is certain to keep waiting for the command.
    */
   COUNTS(3),
   /** A request to abort a command as soon as possible. */

@@ -19,7 +19,9 @@ final class DataOutTransfer {
   private long end;
 
   /**
-   * Whether the last PDU of the current sequence has arrived. This field is written after the other fields and read before them. The order of field accesses ensures that a PDU that arrives too early is not mistaken for part of the next sequence.
+   * Whether the last PDU of the current sequence has arrived. This field is written after the other
+   * fields and read before them. The order of field accesses ensures that a PDU that arrives too
+   * early is not mistaken for part of the next sequence.
    */
   private volatile boolean over;
 
@@ -36,9 +38,7 @@ final class DataOutTransfer {
     return data;
   }
 
-  /**
-   * Returns the Data-Out state for a command that has no unsolicited data.
-   */
+  /** Returns the Data-Out state for a command that has no unsolicited data. */
   static DataOutTransfer solicitedOnly() {
     return new DataOutTransfer();
   }

@@ -7,9 +7,18 @@ import java.time.Duration;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A lease for one connection. A valid lease guarantees that the initiator is still waiting for the commands that it sent over the connection. During a temporary network outage, the initiator may abandon the connection. The initiator may resend a write over another connection and follow it with newer writes. A write from an abandoned connection may still be in a queue or buffer, and must not take effect.
+ * A lease for one connection. A valid lease guarantees that the initiator is still waiting for the
+ * commands that it sent over the connection. During a temporary network outage, the initiator may
+ * abandon the connection. The initiator may resend a write over another connection and follow it
+ * with newer writes. A write from an abandoned connection may still be in a queue or buffer, and
+ * must not take effect.
  *
- * <p>The initiator renews the lease by answering a ping or a data request. Each renewal lasts for {@link #LENGTH}, counted from the time at which the target sent the ping or data request. The target sends a ping every second as long as commands arrive, and whenever an operation is waiting for the lease. An idle connection is not pinged. The target defers a ping if data is in flight. Versions of libiscsi before 1.20 drop the connection if a ping arrives in the middle of a data transfer.
+ * <p>The initiator renews the lease by answering a ping or a data request. Each renewal lasts for
+ * {@link #LENGTH}, counted from the time at which the target sent the ping or data request. The
+ * target sends a ping every second as long as commands arrive, and whenever an operation is waiting
+ * for the lease. An idle connection is not pinged. The target defers a ping if data is in flight.
+ * Versions of libiscsi before 1.20 drop the connection if a ping arrives in the middle of a data
+ * transfer.
  *
  * <p>Threading: safe to call from any thread; {@link #isValid} takes no lock.
  */
@@ -27,7 +36,8 @@ final class InitiatorLivenessLease {
   private final Env env;
 
   /**
-   * The time at which the target sent the most recent message that the initiator is known to have received.
+   * The time at which the target sent the most recent message that the initiator is known to have
+   * received.
    */
   private volatile DualClockTimestamp seen;
 
@@ -143,7 +153,9 @@ final class InitiatorLivenessLease {
   }
 
   /**
-   * Renews the lease because the initiator has sent data that the target requested. Some initiator firmware never answers pings, so the arrival of requested data counts as a ping reply.
+   * Renews the lease because the initiator has sent data that the target requested. Some initiator
+   * firmware never answers pings, so the arrival of requested data counts as a ping reply.
+   *
    * @param asked a time before the request was sent
    * @return whether the lease is now valid
    */

@@ -35,7 +35,8 @@ final class InitiatorRequestReader {
   private static final int MAX_TASKS = CommandWindow.SIZE + 32;
 
   /**
-   * The sense data for "ABORTED COMMAND, protocol service CRC error". The target also reports a CRC error when data from the initiator is lost.
+   * The sense data for "ABORTED COMMAND, protocol service CRC error". The target also reports a CRC
+   * error when data from the initiator is lost.
    */
   private static final Sense DATA_LOST = new Sense(0xb, 0x4705);
 
@@ -54,7 +55,8 @@ final class InitiatorRequestReader {
   private final List<IscsiTask> awaitingLease = new ArrayList<>();
 
   /**
-   * The tasks that are ready to execute. For example, a write that waits for a ping response is added when the response arrives.
+   * The tasks that are ready to execute. For example, a write that waits for a ping response is
+   * added when the response arrives.
    */
   private final ArrayDeque<IscsiTask> readyTasks = new ArrayDeque<>();
 

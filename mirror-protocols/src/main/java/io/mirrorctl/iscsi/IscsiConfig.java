@@ -50,7 +50,9 @@ public record IscsiConfig(
   }
 
   /**
-   * The default limit on data in memory. This amount is enough to keep disks and networks busy. While the array executes the requests on its member disks, it needs an equal amount of additional memory.
+   * The default limit on data in memory. This amount is enough to keep disks and networks busy.
+   * While the array executes the requests on its member disks, it needs an equal amount of
+   * additional memory.
    */
   private static final long IN_FLIGHT_BYTES = 32L << 20;
 

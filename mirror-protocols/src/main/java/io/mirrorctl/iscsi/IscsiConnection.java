@@ -77,7 +77,9 @@ final class IscsiConnection
   private ResourceUsageLimiter quota;
 
   /**
-   * Creates a connection. The caller must already have counted the new connection against the quota of logins in progress.
+   * Creates a connection. The caller must already have counted the new connection against the quota
+   * of logins in progress.
+   *
    * @param peer a human-readable description of the remote end
    * @param from the initiator's address
    * @param reached the local end of the connection
@@ -123,7 +125,8 @@ final class IscsiConnection
   void evictLogin() {
     LOG.log(
         Level.INFO,
-        "iscsi {0}: connection closed during login, because its address has too many" + " logins in progress",
+        "iscsi {0}: connection closed during login, because its address has too many"
+            + " logins in progress",
         peer);
     line.abort();
     try {
@@ -193,7 +196,9 @@ final class IscsiConnection
   }
 
   /**
-   * Waits for this connection to release all its resources. The wait ends early if the deadline passes. The wait also ends if this connection turns out to have been open when the newer connection ({@code later}) arrived.
+   * Waits for this connection to release all its resources. The wait ends early if the deadline
+   * passes. The wait also ends if this connection turns out to have been open when the newer
+   * connection ({@code later}) arrived.
    */
   void awaitClosedOrKnownOpen(IscsiConnection later, long until) throws InterruptedException {
     while (!line.wasOpenAfter(later.arrival) && server.env().ticker().read() - until < 0) {
@@ -214,7 +219,8 @@ final class IscsiConnection
       LOG.log(Level.WARNING, "iscsi {0}: connection closed: {1}", peer, e.getMessage());
     } catch (IOException e) {
       if (loginTimedOut) {
-        LOG.log(Level.WARNING, "iscsi {0}: connection closed because the login took too long", peer);
+        LOG.log(
+            Level.WARNING, "iscsi {0}: connection closed because the login took too long", peer);
       } else {
         LOG.log(Level.DEBUG, "iscsi {0}: connection lost during login: {1}", peer, e.toString());
       }

@@ -67,6 +67,7 @@ sealed interface IscsiMessage
 
   /**
    * A report that a command's data was corrupted in transit. The command gets a separate response.
+   *
    * @param header the header of the PDU that carried the data
    */
   record Damage(ByteBuffer header) implements Notice {}

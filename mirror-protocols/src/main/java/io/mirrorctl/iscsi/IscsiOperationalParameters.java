@@ -77,7 +77,8 @@ final class IscsiOperationalParameters {
   }
 
   /**
-   * Returns the response to a key that arrives before the operational stage of the login. A known key gets the response {@code Reject}, but the initiator may offer the key again later.
+   * Returns the response to a key that arrives before the operational stage of the login. A known
+   * key gets the response {@code Reject}, but the initiator may offer the key again later.
    */
   static String early(String key, String value) {
     String answer = new IscsiOperationalParameters().answer(key, value);

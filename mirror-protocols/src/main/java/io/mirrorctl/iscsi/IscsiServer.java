@@ -95,7 +95,10 @@ public final class IscsiServer implements Closeable {
       same.getFirst().evictLogin();
     }
     if (!server.logins().tryTake()) {
-      LOG.log(Level.WARNING, "iscsi {0}: connection closed because too many logins are in progress", peer);
+      LOG.log(
+          Level.WARNING,
+          "iscsi {0}: connection closed because too many logins are in progress",
+          peer);
       socket.close();
       return;
     }

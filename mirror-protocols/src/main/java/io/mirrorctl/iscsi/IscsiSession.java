@@ -84,7 +84,8 @@ final class IscsiSession
   private final AtomicLong readBytes = new AtomicLong();
 
   /**
-   * The timeout that ends a discovery session, or null in a normal session. The timeout frees the discovery quota for other initiators.
+   * The timeout that ends a discovery session, or null in a normal session. The timeout frees the
+   * discovery quota for other initiators.
    */
   private final @Nullable MessageTransferTimeout discoveryTimeout;
 
@@ -519,7 +520,8 @@ final class IscsiSession
   }
 
   /**
-   * Aborts all commands and frees the I_T nexus. The resources of the nexus thus become available to other initiators before the logout response is sent.
+   * Aborts all commands and frees the I_T nexus. The resources of the nexus thus become available
+   * to other initiators before the logout response is sent.
    */
   private void leave() throws InterruptedException {
     if (abortAll() && nexus != null) {

@@ -57,7 +57,11 @@ final class IscsiSessionRegistry {
   }
 
   /**
-   * Waits for the initiator's abandoned sessions to end. A session counts as abandoned if the initiator closed it before opening the given connection. The initiator expects the resources of abandoned sessions to be free. The target cannot always determine whether the initiator has closed a busy connection. The wait for a busy connection is limited to {@link #CLOSE_CHECK_TIMEOUT}.
+   * Waits for the initiator's abandoned sessions to end. A session counts as abandoned if the
+   * initiator closed it before opening the given connection. The initiator expects the resources of
+   * abandoned sessions to be free. The target cannot always determine whether the initiator has
+   * closed a busy connection. The wait for a busy connection is limited to {@link
+   * #CLOSE_CHECK_TIMEOUT}.
    */
   void awaitAbandonedSessions(SessionKey ends, IscsiConnection connection)
       throws InterruptedException {

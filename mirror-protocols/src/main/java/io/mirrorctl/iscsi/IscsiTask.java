@@ -22,9 +22,11 @@ import org.jspecify.annotations.Nullable;
 /**
  * A SCSI command of an initiator, from its arrival to its response.
  *
- * <p>A large command transfers its data in pieces, using a single buffer. The thread that runs {@linkplain #execute execute} waits for the initiator to send or receive each piece.
+ * <p>A large command transfers its data in pieces, using a single buffer. The thread that runs
+ * {@linkplain #execute execute} waits for the initiator to send or receive each piece.
  *
- * <p>Threading: a task is handed from one thread to the next; only {@link #abort} may be called concurrently.
+ * <p>Threading: a task is handed from one thread to the next; only {@link #abort} may be called
+ * concurrently.
  */
 final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   /**
@@ -97,7 +99,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private @Nullable ScsiResult part;
 
   /**
-   * The part of the command that remains to be executed. The result of the preceding piece of the command is stored in {@code part}.
+   * The part of the command that remains to be executed. The result of the preceding piece of the
+   * command is stored in {@code part}.
    */
   private @Nullable ScsiCommand next;
 
@@ -172,9 +175,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     return command.modifies();
   }
 
-  /**
-   * Returns whether the command has waited too long to be allowed to start.
-   */
+  /** Returns whether the command has waited too long to be allowed to start. */
   boolean isExpired() {
     return mayWaitFor() <= 0;
   }
@@ -246,7 +247,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Returns whether the initiator is sending a Data-Out sequence that began recently. A sequence is recent if it is younger than {@code InitiatorLivenessLease.LENGTH}.
+   * Returns whether the initiator is sending a Data-Out sequence that began recently. A sequence is
+   * recent if it is younger than {@code InitiatorLivenessLease.LENGTH}.
    */
   boolean isArriving() {
     DataOutTransfer sequences = dataOut;

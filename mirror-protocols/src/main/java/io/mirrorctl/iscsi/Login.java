@@ -67,7 +67,8 @@ final class Login {
   private final IscsiOperationalParameters operational = new IscsiOperationalParameters();
 
   /**
-   * The keys that were received in this login stage, plus the keys that identify the session. The login remembers the keys of the current stage so that it can detect duplicates.
+   * The keys that were received in this login stage, plus the keys that identify the session. The
+   * login remembers the keys of the current stage so that it can detect duplicates.
    */
   private final Map<String, String> given = new HashMap<>();
 

@@ -45,7 +45,8 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
   private @Nullable IscsiTask unfinished;
 
   /**
-   * Whether the batch is sending the final piece of data for the command in progress. The command's response follows its last data.
+   * Whether the batch is sending the final piece of data for the command in progress. The command's
+   * response follows its last data.
    */
   private boolean ends;
 

@@ -31,9 +31,7 @@ final class SessionMemoryBudget {
   @GuardedBy("this")
   private final ArrayDeque<Waiting> waiting = new ArrayDeque<>();
 
-  /**
-   * Whether the first waiting task has already queued its request for memory.
-   */
+  /** Whether the first waiting task has already queued its request for memory. */
   @GuardedBy("this")
   private boolean inTurn;
 

@@ -120,7 +120,8 @@ final class TaskManagement implements IscsiMessage {
   }
 
   /**
-   * Waits until the aborted commands can no longer take effect, so that the initiator can reuse their task tags.
+   * Waits until the aborted commands can no longer take effect, so that the initiator can reuse
+   * their task tags.
    */
   void run(IscsiSession session) throws InterruptedException {
     if (ending == null) {

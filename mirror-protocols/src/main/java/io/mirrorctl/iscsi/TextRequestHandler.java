@@ -50,7 +50,8 @@ final class TextRequestHandler {
   }
 
   /**
-   * Returns the maximum number of data bytes that the initiator accepts in one PDU. The limit already applies to the current response.
+   * Returns the maximum number of data bytes that the initiator accepts in one PDU. The limit
+   * already applies to the current response.
    */
   int segmentToInitiator() {
     return segmentToInitiator;
@@ -92,7 +93,8 @@ final class TextRequestHandler {
   private void take(String key, String value) throws TextInput.Malformed {
     switch (key) {
       case "SendTargets" -> sendTargets(value);
-      case IscsiOperationalParameters.SEGMENT -> segmentToInitiator = IscsiOperationalParameters.segment(value);
+      case IscsiOperationalParameters.SEGMENT ->
+          segmentToInitiator = IscsiOperationalParameters.segment(value);
       default -> output.put(key, IscsiOperationalParameters.early(key, value));
     }
   }

@@ -45,6 +45,7 @@ public sealed interface DiskClientIdentity {
 
   /**
    * A host that has attached a node's array for its exclusive use.
+   *
    * @param id unique to this client, and the same on all of its connections to all nodes
    * @param returns whether the host has written before and relies on that data
    * @param name a human-readable name
@@ -67,7 +68,8 @@ public sealed interface DiskClientIdentity {
   }
 
   /**
-   * Returns whether both identities belong to the same client. The comparison is needed because a client may resend a request on a different connection.
+   * Returns whether both identities belong to the same client. The comparison is needed because a
+   * client may resend a request on a different connection.
    */
   default boolean isSameAs(DiskClientIdentity other) {
     return switch (this) {

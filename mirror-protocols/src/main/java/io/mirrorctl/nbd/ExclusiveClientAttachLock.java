@@ -49,7 +49,9 @@ public interface ExclusiveClientAttachLock {
     public static final Claim NONE = new Claim(new Client(NO_CLIENT_ID, ""), 0);
 
     /**
-     * A placeholder claim for an array whose last client is recorded elsewhere. If an array has this placeholder, other clients may have written to it while a reconnecting client was disconnected.
+     * A placeholder claim for an array whose last client is recorded elsewhere. If an array has
+     * this placeholder, other clients may have written to it while a reconnecting client was
+     * disconnected.
      */
     public static final Claim ELSEWHERE = new Claim(new Client(new UUID(0, 1), "another host"), -1);
 
@@ -72,9 +74,7 @@ public interface ExclusiveClientAttachLock {
       return new Claim(client, Math.abs(number) + 1);
     }
 
-    /**
-     * Returns a copy of this claim, marked to show that the holder will not reconnect.
-     */
+    /** Returns a copy of this claim, marked to show that the holder will not reconnect. */
     public Claim detached() {
       return new Claim(holder, -Math.abs(number));
     }
@@ -137,7 +137,9 @@ public interface ExclusiveClientAttachLock {
   Claim last() throws IOException;
 
   /**
-   * Returns a lock for a device that only this process uses. The lock forgets the last client when the process exits. Other nodes have no record of the last client, so the device must be detached before another node takes over.
+   * Returns a lock for a device that only this process uses. The lock forgets the last client when
+   * the process exits. Other nodes have no record of the last client, so the device must be
+   * detached before another node takes over.
    */
   static ExclusiveClientAttachLock ofThisProcess() {
     return ofThisProcess(Claim.NONE, _ -> true);

@@ -148,17 +148,25 @@ public final class NbdProtocolConstants {
   public static final int OPT_SESSION = 0x4d52_0005;
 
   /**
-   * A private option with which a node terminates a {@link SessionId session} of a node in its cluster. The option also terminates the earlier sessions of the same device. The server acknowledges the option once the disk has completed all requests of the terminated sessions. The option is valid only after {@link #OPT_IDENTIFY}.
+   * A private option with which a node terminates a {@link SessionId session} of a node in its
+   * cluster. The option also terminates the earlier sessions of the same device. The server
+   * acknowledges the option once the disk has completed all requests of the terminated sessions.
+   * The option is valid only after {@link #OPT_IDENTIFY}.
    */
   public static final int OPT_CUT = 0x4d52_0006;
 
   /**
-   * A private option that asks whether an export would survive a restart of its server. The option's data is the length of the export's name, followed by the name. If the export would not survive a restart, the server sends {@link #REP_PATH_FAULT} before its acknowledgement.
+   * A private option that asks whether an export would survive a restart of its server. The
+   * option's data is the length of the export's name, followed by the name. If the export would not
+   * survive a restart, the server sends {@link #REP_PATH_FAULT} before its acknowledgement.
    */
   public static final int OPT_CHECK_PATH = 0x4d52_0007;
 
   /**
-   * A private option that polls a disk server for a planned shutdown. The option's data is the client's 32-bit vote on the shutdown, as defined by {@link ShutdownVoteCodec}. The server replies with {@link #REP_ERR_SHUTDOWN} as soon as it wants to exit. If no shutdown is planned, the server acknowledges the option after two seconds.
+   * A private option that polls a disk server for a planned shutdown. The option's data is the
+   * client's 32-bit vote on the shutdown, as defined by {@link ShutdownVoteCodec}. The server
+   * replies with {@link #REP_ERR_SHUTDOWN} as soon as it wants to exit. If no shutdown is planned,
+   * the server acknowledges the option after two seconds.
    */
   public static final int OPT_POLL_SHUTDOWN = 0x4d52_0008;
 
@@ -263,9 +271,7 @@ public final class NbdProtocolConstants {
    */
   public static final int REPLY_TYPE_BLOCK_STATUS_EXT = 6;
 
-  /**
-   * The bit that is set in the type of every error chunk.
-   */
+  /** The bit that is set in the type of every error chunk. */
   public static final int REPLY_TYPE_FLAG_ERROR = 1 << 15;
 
   /**

@@ -40,7 +40,8 @@ public record NbdTls(
     }
     if (mode == Mode.ALLOW && clientAuthority.isPresent()) {
       throw new IllegalArgumentException(
-          "client certificates give no protection while unencrypted connections are" + " allowed; require TLS");
+          "client certificates give no protection while unencrypted connections are"
+              + " allowed; require TLS");
     }
   }
 

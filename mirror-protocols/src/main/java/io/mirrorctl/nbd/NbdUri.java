@@ -17,14 +17,21 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The URI of an NBD export: {@code nbd://host:port/export} or {@code nbd+unix:///export?socket=PATH}, or either form with {@code nbds} for TLS.
+ * The URI of an NBD export: {@code nbd://host:port/export} or {@code
+ * nbd+unix:///export?socket=PATH}, or either form with {@code nbds} for TLS.
  *
- * <p>Source: doc/uri.md of the NBD reference implementation. The NBD URI specification allows the {@code nbd} scheme to use TLS if the server agrees. This implementation never uses TLS with the {@code nbd} scheme, so the scheme alone determines whether the connection is encrypted. Unknown parameters are rejected unless they begin with {@code x-}.
+ * <p>Source: doc/uri.md of the NBD reference implementation. The NBD URI specification allows the
+ * {@code nbd} scheme to use TLS if the server agrees. This implementation never uses TLS with the
+ * {@code nbd} scheme, so the scheme alone determines whether the connection is encrypted. Unknown
+ * parameters are rejected unless they begin with {@code x-}.
+ *
  * @param tls whether the connection must be encrypted
  * @param address the address at which the server listens
  * @param export the export's name, which may be empty
- * @param tlsHostname the name that the server's certificate must contain, if it differs from the host
- * @param multiConn whether the user asserts ({@code x-multi-conn=1}) that all connections see the same data, although the server does not advertise this
+ * @param tlsHostname the name that the server's certificate must contain, if it differs from the
+ *     host
+ * @param multiConn whether the user asserts ({@code x-multi-conn=1}) that all connections see the
+ *     same data, although the server does not advertise this
  */
 public record NbdUri(
     boolean tls, Endpoint address, String export, Optional<String> tlsHostname, boolean multiConn) {

@@ -13,13 +13,25 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The thread pool of one connection, which uses the leader/followers pattern. One thread at a time has the reader role, which is the right to read from the socket. A thread reads a request, gives up the reader role and then executes the request itself. Meanwhile, another thread continues reading. After a thread finishes its request, it takes the reader role back if the role is still free. If a client sends one request at a time, a single thread therefore serves that client without a hand-off.
+ * The thread pool of one connection, which uses the leader/followers pattern. One thread at a time
+ * has the reader role, which is the right to read from the socket. A thread reads a request, gives
+ * up the reader role and then executes the request itself. Meanwhile, another thread continues
+ * reading. After a thread finishes its request, it takes the reader role back if the role is still
+ * free. If a client sends one request at a time, a single thread therefore serves that client
+ * without a hand-off.
  *
- * <p>When a thread releases the reader role, the {@link Worker} decides whether to wake another thread. If no thread is woken and the request takes a long time, {@link #wakeReaderIfStalled} wakes a thread later.
+ * <p>When a thread releases the reader role, the {@link Worker} decides whether to wake another
+ * thread. If no thread is woken and the request takes a long time, {@link #wakeReaderIfStalled}
+ * wakes a thread later.
  *
- * <p>The pool can also let an external reader take over the socket; see {@linkplain Worker#lendsRole lendsRole}. While an external reader reads the socket, no pool thread does, and the pool may have no threads at all.
+ * <p>The pool can also let an external reader take over the socket; see {@linkplain
+ * Worker#lendsRole lendsRole}. While an external reader reads the socket, no pool thread does, and
+ * the pool may have no threads at all.
  *
- * <p>Threading: thread-safe. The pool terminates when {@link #shutdown} has been called and every thread has exited. The last thread to exit runs {@link Worker#over}. The pool cannot terminate until {@link #lead} has been called, so that call is required even after a shutdown.
+ * <p>Threading: thread-safe. The pool terminates when {@link #shutdown} has been called and every
+ * thread has exited. The last thread to exit runs {@link Worker#over}. The pool cannot terminate
+ * until {@link #lead} has been called, so that call is required even after a shutdown.
+ *
  * @param <T> the type of a unit of work
  */
 public final class ConnectionThreadPool<T> {
@@ -38,20 +50,22 @@ public final class ConnectionThreadPool<T> {
     void execute(T work);
 
     /**
-     * Returns whether the pool should let a reader outside the pool take over reading the socket (the reader role). The pool calls this method before it notifies the external reader. The call runs on the thread that has the reader role.
+     * Returns whether the pool should let a reader outside the pool take over reading the socket
+     * (the reader role). The pool calls this method before it notifies the external reader. The
+     * call runs on the thread that has the reader role.
      */
     default boolean lendsRole() {
       return false;
     }
 
     /**
-     * Called after a reader outside the pool has temporarily taken over reading. By the time of this call, the previous reader thread has left the pool. A call to {@link #resumeReading} must follow.
+     * Called after a reader outside the pool has temporarily taken over reading. By the time of
+     * this call, the previous reader thread has left the pool. A call to {@link #resumeReading}
+     * must follow.
      */
     default void lent() {}
 
-    /**
-     * Called when the current thread has finished its work and will not read further requests.
-     */
+    /** Called when the current thread has finished its work and will not read further requests. */
     default void relieved() {}
 
     /**
@@ -72,7 +86,8 @@ public final class ConnectionThreadPool<T> {
   private final AtomicBoolean roleFree = new AtomicBoolean();
 
   /**
-   * The number of times that a thread has become the connection's reader. Each new reader increments the count.
+   * The number of times that a thread has become the connection's reader. Each new reader
+   * increments the count.
    */
   private final AtomicInteger turns = new AtomicInteger();
 
@@ -136,7 +151,8 @@ public final class ConnectionThreadPool<T> {
   }
 
   /**
-   * Makes the pool read requests again after an external reader has been reading them. The calling thread starts reading requests, unless the pool has been shut down.
+   * Makes the pool read requests again after an external reader has been reading them. The calling
+   * thread starts reading requests, unless the pool has been shut down.
    */
   public void resumeReading() {
     work(!dismissed);
@@ -206,7 +222,8 @@ public final class ConnectionThreadPool<T> {
   }
 
   /**
-   * Returns true on the first call after the pool has terminated, and false on all other calls. The caller must hold the lock.
+   * Returns true on the first call after the pool has terminated, and false on all other calls. The
+   * caller must hold the lock.
    */
   private boolean ends() {
     boolean ends = dismissed && begun && !over && size == apart;

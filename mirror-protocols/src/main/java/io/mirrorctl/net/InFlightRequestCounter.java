@@ -22,9 +22,7 @@ final class InFlightRequestCounter {
    */
   private final AtomicInteger executing = new AtomicInteger();
 
-  /**
-   * The number of in-flight requests that arrived before the connection began draining.
-   */
+  /** The number of in-flight requests that arrived before the connection began draining. */
   private final AtomicInteger due = new AtomicInteger();
 
   /** The lock that threads use to wait until the request counts fall or the connection ends. */

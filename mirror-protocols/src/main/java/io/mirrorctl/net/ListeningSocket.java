@@ -212,7 +212,12 @@ public final class ListeningSocket implements Closeable {
       } catch (ClosedChannelException e) {
         // Either this listener was closed, or the new connection was closed immediately.
       } catch (IOException e) {
-        LOG.log(Level.WARNING, "{0} {1}: cannot accept a connection: {2}", protocol, address, e.toString());
+        LOG.log(
+            Level.WARNING,
+            "{0} {1}: cannot accept a connection: {2}",
+            protocol,
+            address,
+            e.toString());
         delay = backOff(env, delay);
       } catch (RuntimeException | Error e) {
         LOG.log(Level.ERROR, protocol + " " + address, e);

@@ -4,7 +4,10 @@ import com.google.common.base.Ticker;
 import java.time.Duration;
 
 /**
- * A timer that limits how long a peer may take to send or receive one message. The time limit starts at the base timeout, and grows by one base timeout for every 8 MiB of data. Without the limit, a peer could tie up the server's memory for a long time by transferring a message very slowly.
+ * A timer that limits how long a peer may take to send or receive one message. The time limit
+ * starts at the base timeout, and grows by one base timeout for every 8 MiB of data. Without the
+ * limit, a peer could tie up the server's memory for a long time by transferring a message very
+ * slowly.
  *
  * <p>Threading: one thread starts and stops the timer. Any thread may query the timer.
  */

@@ -42,7 +42,8 @@ public final class MultiConnectionReader
   private static final int PROCESSORS = Runtime.getRuntime().availableProcessors();
 
   /**
-   * The number of busy connections per processor above which the shared reader is used. Up to this number, one thread per connection is faster.
+   * The number of busy connections per processor above which the shared reader is used. Up to this
+   * number, one thread per connection is faster.
    */
   private static final int DEDICATED_CONNECTIONS_PER_CPU = 2;
 
@@ -58,7 +59,8 @@ public final class MultiConnectionReader
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MICROSECONDS.toNanos(200);
 
   /**
-   * How often the reader helps threads that are blocked on a disk. To help a blocked thread, another thread delivers its I/O completions.
+   * How often the reader helps threads that are blocked on a disk. To help a blocked thread,
+   * another thread delivers its I/O completions.
    */
   private static final long HELP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
@@ -88,7 +90,8 @@ public final class MultiConnectionReader
     /** A thread of the shared reader is reading. */
     READING,
     /**
-     * A thread of the shared reader is reading from the connection. When the read ends, the connection's dedicated thread takes over.
+     * A thread of the shared reader is reading from the connection. When the read ends, the
+     * connection's dedicated thread takes over.
      */
     RECALLED
   }
@@ -101,7 +104,9 @@ public final class MultiConnectionReader
   private final ReusableIoBatchPool batches = new ReusableIoBatchPool();
 
   /**
-   * A submitted batch that still has undelivered I/O completions. The next thread that reads requests delivers the batch's remaining completions. If no other thread takes over reading, the thread that set this field delivers the completions itself.
+   * A submitted batch that still has undelivered I/O completions. The next thread that reads
+   * requests delivers the batch's remaining completions. If no other thread takes over reading, the
+   * thread that set this field delivers the completions itself.
    */
   private final AtomicReference<@Nullable Batch> incompleteBatch = new AtomicReference<>();
 
@@ -162,7 +167,8 @@ public final class MultiConnectionReader
   }
 
   /**
-   * Returns how many connections must be busy before one shared reader thread is faster on this host than a thread per connection.
+   * Returns how many connections must be busy before one shared reader thread is faster on this
+   * host than a thread per connection.
    */
   public static int defaultThreshold() {
     return 1 + DEDICATED_CONNECTIONS_PER_CPU * PROCESSORS;
@@ -213,7 +219,8 @@ public final class MultiConnectionReader
     private volatile @Nullable SelectionKey key;
 
     /**
-     * The last counting interval in which the {@link BusyConnectionCounter} counted this connection as busy. Only the reading thread uses this field.
+     * The last counting interval in which the {@link BusyConnectionCounter} counted this connection
+     * as busy. Only the reading thread uses this field.
      */
     private int counted;
 
@@ -233,7 +240,8 @@ public final class MultiConnectionReader
     }
 
     /**
-     * Returns whether the host has at least two processors for each busy connection. A busy connection needs one processor for the server's thread and one for the client.
+     * Returns whether the host has at least two processors for each busy connection. A busy
+     * connection needs one processor for the server's thread and one for the client.
      */
     boolean isOneOfFew() {
       return 2 * busy.size() <= PROCESSORS;
@@ -332,7 +340,8 @@ public final class MultiConnectionReader
   }
 
   /**
-   * Collects the next batch of requests. While earlier I/O is still in flight, this method alternates between polling for completions and polling for new requests.
+   * Collects the next batch of requests. While earlier I/O is still in flight, this method
+   * alternates between polling for completions and polling for new requests.
    */
   @Override
   public @Nullable Batch next() {

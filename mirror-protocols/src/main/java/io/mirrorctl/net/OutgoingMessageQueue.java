@@ -56,7 +56,8 @@ public final class OutgoingMessageQueue<R> {
     void gone(R reply);
 
     /**
-     * Called before and after each write. In the call before a write, {@code bytes} is the number of bytes to send. In the call after a write, {@code bytes} is 0.
+     * Called before and after each write. In the call before a write, {@code bytes} is the number
+     * of bytes to send. In the call after a write, {@code bytes} is 0.
      */
     void writing(long bytes);
 
@@ -65,7 +66,8 @@ public final class OutgoingMessageQueue<R> {
   }
 
   /**
-   * The approximate maximum number of bytes that a thread sends directly if it must not block. A larger batch is handed to a thread that may block.
+   * The approximate maximum number of bytes that a thread sends directly if it must not block. A
+   * larger batch is handed to a thread that may block.
    */
   private static final long MAX_INLINE_BYTES = 2 << 20;
 

@@ -7,11 +7,18 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * A limit on the payload bytes that a server holds in memory at one time, both in total and per connection.
+ * A limit on the payload bytes that a server holds in memory at one time, both in total and per
+ * connection.
  *
- * <p>Contract: each connection stays within the per-connection limit, except that a single request is always allowed. All connections together stay within the total limit, with one exception: a connection that holds no memory can always acquire up to {@link #FLOOR} bytes. This guaranteed minimum ensures that a client is not starved when other clients stop reading. Connections that wait for memory are served in order of arrival. Bytes granted under the guaranteed minimum do not count toward the total limit, so they do not delay a waiting connection.
+ * <p>Contract: each connection stays within the per-connection limit, except that a single request
+ * is always allowed. All connections together stay within the total limit, with one exception: a
+ * connection that holds no memory can always acquire up to {@link #FLOOR} bytes. This guaranteed
+ * minimum ensures that a client is not starved when other clients stop reading. Connections that
+ * wait for memory are served in order of arrival. Bytes granted under the guaranteed minimum do not
+ * count toward the total limit, so they do not delay a waiting connection.
  *
- * <p>Threading: thread-safe. Within one {@link Share}, one thread at a time acquires bytes, and any number of threads may release them.
+ * <p>Threading: thread-safe. Within one {@link Share}, one thread at a time acquires bytes, and any
+ * number of threads may release them.
  */
 public final class PayloadMemoryLimiter {
   /**

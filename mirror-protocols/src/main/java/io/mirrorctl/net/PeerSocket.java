@@ -35,7 +35,9 @@ import org.jspecify.annotations.Nullable;
  */
 public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /**
-   * How long a remote peer may be silent and still count as alive. After a silent connection failure, a client takes longer than this limit to reconnect, because it first waits for a reply or a timeout.
+   * How long a remote peer may be silent and still count as alive. After a silent connection
+   * failure, a client takes longer than this limit to reconnect, because it first waits for a reply
+   * or a timeout.
    */
   private static final long SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -59,12 +61,14 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private static final int MAX_RETRANSMISSIONS = 4;
 
   /**
-   * The number of reads between two attempts to read without waiting. The reader makes these attempts even if {@link #setWaitBeforeRead} is enabled.
+   * The number of reads between two attempts to read without waiting. The reader makes these
+   * attempts even if {@link #setWaitBeforeRead} is enabled.
    */
   private static final int TRY_EVERY = 8;
 
   /**
-   * The duration below which a wait counts as immediate, meaning that data was already available. A thread that actually goes to sleep needs more than this duration to wake up.
+   * The duration below which a wait counts as immediate, meaning that data was already available. A
+   * thread that actually goes to sleep needs more than this duration to wake up.
    */
   private static final long IMMEDIATE_NANOS = 5_000;
 
@@ -154,7 +158,9 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Sets whether to wait for data before reading from a socket that is probably empty. If the socket is empty, waiting before the read saves a system call. Even with waiting enabled, the reader occasionally tries an immediate read.
+   * Sets whether to wait for data before reading from a socket that is probably empty. If the
+   * socket is empty, waiting before the read saves a system call. Even with waiting enabled, the
+   * reader occasionally tries an immediate read.
    */
   public void setWaitBeforeRead(boolean value) {
     waitsBeforeRead = value;
@@ -198,7 +204,11 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Returns whether the peer's side of the connection was certainly still open at the given time. A later read proves that the connection was open if the read finds neither data nor the end of the stream. The connection was also open if a later read emptied the socket and more data arrived afterwards.
+   * Returns whether the peer's side of the connection was certainly still open at the given time. A
+   * later read proves that the connection was open if the read finds neither data nor the end of
+   * the stream. The connection was also open if a later read emptied the socket and more data
+   * arrived afterwards.
+   *
    * @param time the ticker time in nanoseconds
    */
   public boolean wasOpenAfter(long time) {
@@ -409,9 +419,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
     private int pause;
     private int left;
 
-    /**
-     * Returns whether the next read should busy-poll the socket.
-     */
+    /** Returns whether the next read should busy-poll the socket. */
     boolean isWorthwhile() {
       if (left > 0) {
         left--;

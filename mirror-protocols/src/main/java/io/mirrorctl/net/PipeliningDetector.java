@@ -1,15 +1,19 @@
 package io.mirrorctl.net;
 
 /**
- * A heuristic that detects whether a client keeps several requests in flight. The heuristic observes how the requests arrive. A client that waits for each reply is best served by a single thread. Waking a second reader thread costs more than all the other work for a small request.
+ * A heuristic that detects whether a client keeps several requests in flight. The heuristic
+ * observes how the requests arrive. A client that waits for each reply is best served by a single
+ * thread. Waking a second reader thread costs more than all the other work for a small request.
  *
- * <p>A wrong guess affects only performance: either too many threads are woken, or a request waits until the {@link ConnectionWatchdog} notices it.
+ * <p>A wrong guess affects only performance: either too many threads are woken, or a request waits
+ * until the {@link ConnectionWatchdog} notices it.
  *
  * <p>Threading: used by the thread that currently reads from the connection.
  */
 public final class PipeliningDetector {
   /**
-   * The threshold for detecting a client that does not pipeline its requests. If this many consecutive requests arrive alone, the client is assumed to send one request at a time.
+   * The threshold for detecting a client that does not pipeline its requests. If this many
+   * consecutive requests arrive alone, the client is assumed to send one request at a time.
    */
   private static final int SINGLE_REQUEST_THRESHOLD = 16;
 

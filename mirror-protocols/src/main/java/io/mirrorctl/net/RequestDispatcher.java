@@ -37,7 +37,8 @@ public final class RequestDispatcher<Q, R>
   private static final System.Logger LOG = System.getLogger(RequestDispatcher.class.getName());
 
   /**
-   * The protocol-specific handling of requests and replies. Only one thread at a time calls {@link #next} and {@link #tryNext}.
+   * The protocol-specific handling of requests and replies. Only one thread at a time calls {@link
+   * #next} and {@link #tryNext}.
    */
   public interface Protocol<Q, R> {
     /** Returns the human-readable name of the protocol, such as "NBD". */
@@ -57,7 +58,9 @@ public final class RequestDispatcher<Q, R>
     boolean moreArrived();
 
     /**
-     * Returns whether only part of a request has arrived, so that a later call to {@link #tryNext} can read the rest. The rest of a partly received request must arrive within the time limit for one message ({@code stallLimit}).
+     * Returns whether only part of a request has arrived, so that a later call to {@link #tryNext}
+     * can read the rest. The rest of a partly received request must arrive within the time limit
+     * for one message ({@code stallLimit}).
      */
     default boolean awaitsRest() {
       return false;
@@ -120,15 +123,20 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * A unit of work that a thread executes after it has stopped reading from the connection. The work is either a batch or a single request. A batch and a single request are never combined, because the batch may block the thread and delay the request.
+   * A unit of work that a thread executes after it has stopped reading from the connection. The
+   * work is either a batch or a single request. A batch and a single request are never combined,
+   * because the batch may block the thread and delay the request.
+   *
    * @param batch requests that start when the batch is submitted
    * @param request a request to execute
-   * @param lone whether the peer is likely to wait for the work to complete before sending more requests
+   * @param lone whether the peer is likely to wait for the work to complete before sending more
+   *     requests
    */
   public record Work<Q>(@Nullable Batch batch, @Nullable Q request, boolean lone) {}
 
   /**
-   * The minimum number of requests that a connection's own thread reads before it hands reading back to the shared reader. Switching threads costs more than handling several requests.
+   * The minimum number of requests that a connection's own thread reads before it hands reading
+   * back to the shared reader. Switching threads costs more than handling several requests.
    */
   private static final int REQUESTS_BEFORE_LENDING = 32;
 
@@ -170,7 +178,9 @@ public final class RequestDispatcher<Q, R>
   private boolean lone;
 
   /**
-   * The number of requests that the connection's own thread must still read before it may hand reading back to the shared reader. Only the thread that is currently reading accesses this field.
+   * The number of requests that the connection's own thread must still read before it may hand
+   * reading back to the shared reader. Only the thread that is currently reading accesses this
+   * field.
    */
   private int stay;
 
@@ -339,7 +349,8 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Starts the next request if it has already arrived. Returns false if the connection needs a thread that can block.
+   * Starts the next request if it has already arrived. Returns false if the connection needs a
+   * thread that can block.
    */
   private boolean beginLone(Batch batch) {
     Q request = read(true);
@@ -450,7 +461,9 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Counts a request as in flight, and then checks whether the dispatcher is ending. Counting before checking prevents a race with a thread that is ending the dispatcher. Either the ending thread sees the request, or this method sees that the dispatcher is ending.
+   * Counts a request as in flight, and then checks whether the dispatcher is ending. Counting
+   * before checking prevents a race with a thread that is ending the dispatcher. Either the ending
+   * thread sees the request, or this method sees that the dispatcher is ending.
    */
   private @Nullable Q begin(Q request) {
     tally.begun();

@@ -6,7 +6,8 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A cache that holds one empty I/O batch for reuse by any thread. A thread that blocks while submitting a batch does not share the batch with other threads.
+ * A cache that holds one empty I/O batch for reuse by any thread. A thread that blocks while
+ * submitting a batch does not share the batch with other threads.
  *
  * <p>Threading: thread-safe.
  */

@@ -11,7 +11,9 @@ import java.nio.file.Path;
 import java.util.List;
 
 /**
- * A utility that reads the kernel's retransmission count for the unacknowledged data of a TCP connection. TCP keepalive does not probe the peer while sent data is unacknowledged. By default, the kernel keeps retransmitting unacknowledged data for about 15 minutes.
+ * A utility that reads the kernel's retransmission count for the unacknowledged data of a TCP
+ * connection. TCP keepalive does not probe the peer while sent data is unacknowledged. By default,
+ * the kernel keeps retransmitting unacknowledged data for about 15 minutes.
  */
 public final class TcpRetransmissionCounter {
   private static final List<Path> TABLES =

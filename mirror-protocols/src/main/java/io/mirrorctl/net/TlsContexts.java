@@ -143,9 +143,13 @@ public final class TlsContexts {
   }
 
   /**
-   * A trust manager that verifies client certificates without sending clients the list of accepted authorities.
+   * A trust manager that verifies client certificates without sending clients the list of accepted
+   * authorities.
    *
-   * <p>The list of authorities is optional in TLS, and sending it makes some clients fail. A GnuTLS client (libnbd, QEMU) that receives a list of authorities searches for a suitable certificate. The certificate's key must match one of the server's signature schemes. GnuTLS does not consider the RSA-PSS scheme a match for an RSA key, so the client sends no certificate at all.
+   * <p>The list of authorities is optional in TLS, and sending it makes some clients fail. A GnuTLS
+   * client (libnbd, QEMU) that receives a list of authorities searches for a suitable certificate.
+   * The certificate's key must match one of the server's signature schemes. GnuTLS does not
+   * consider the RSA-PSS scheme a match for an RSA key, so the client sends no certificate at all.
    */
   private static final class ClientTrust extends X509ExtendedTrustManager {
     private final X509ExtendedTrustManager delegate;

@@ -3,9 +3,13 @@ package io.mirrorctl.net;
 import java.security.Security;
 
 /**
- * A setting that disables TLS 1.3 key updates. Without key updates, a connection keeps the same keys for its lifetime, as in TLS 1.2.
+ * A setting that disables TLS 1.3 key updates. Without key updates, a connection keeps the same
+ * keys for its lifetime, as in TLS 1.2.
  *
- * <p>By default, Java requests a key update from the peer after 128 GiB, and repeats the request with every record until the update arrives. Other NBD servers and clients use GnuTLS, which closes the connection if it receives more than eight key update requests per second. GnuTLS can also corrupt data in transit when it receives repeated key update requests.
+ * <p>By default, Java requests a key update from the peer after 128 GiB, and repeats the request
+ * with every record until the update arrives. Other NBD servers and clients use GnuTLS, which
+ * closes the connection if it receives more than eight key update requests per second. GnuTLS can
+ * also corrupt data in transit when it receives repeated key update requests.
  */
 public final class TlsKeys {
   private static final String NEVER = "KeyUpdate 2^62";

@@ -6,9 +6,13 @@ import java.nio.channels.ByteChannel;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A buffered channel between the TLS layer and a socket. The TLS layer reads and writes one record at a time, whereas this channel transfers many records per system call. Each read buffers all the data that has arrived, but returns only one record. Written data stays in the buffer until {@link #flush} is called.
+ * A buffered channel between the TLS layer and a socket. The TLS layer reads and writes one record
+ * at a time, whereas this channel transfers many records per system call. Each read buffers all the
+ * data that has arrived, but returns only one record. Written data stays in the buffer until {@link
+ * #flush} is called.
  *
- * <p>Threading: one thread reads and one thread flushes. The TLS layer ensures that only one thread writes at a time.
+ * <p>Threading: one thread reads and one thread flushes. The TLS layer ensures that only one thread
+ * writes at a time.
  */
 final class TlsRecordChannel implements ByteChannel {
   static final int BUFFER_BYTES = 64 << 10;
@@ -39,9 +43,7 @@ final class TlsRecordChannel implements ByteChannel {
   private ByteBuffer arrived = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
   private Reading reading = Reading.WAIT;
 
-  /**
-   * The number of bytes in the current TLS record that the caller has not read yet.
-   */
+  /** The number of bytes in the current TLS record that the caller has not read yet. */
   private int left;
 
   // State of the flushing thread.
@@ -94,7 +96,8 @@ final class TlsRecordChannel implements ByteChannel {
   }
 
   /**
-   * Advances to the next record. Returns the record's length, 0 if no record is available yet, or -1 at the end of the stream.
+   * Advances to the next record. Returns the record's length, 0 if no record is available yet, or
+   * -1 at the end of the stream.
    */
   private int nextRecord() throws IOException {
     for (left = wholeRecord(); left == 0; left = wholeRecord()) {
@@ -147,7 +150,8 @@ final class TlsRecordChannel implements ByteChannel {
   }
 
   /**
-   * Writes data. This method never blocks once {@link #handshakeComplete} is set. The method must not block, because the reading thread also calls it to send the automatic responses of TLS.
+   * Writes data. This method never blocks once {@link #handshakeComplete} is set. The method must
+   * not block, because the reading thread also calls it to send the automatic responses of TLS.
    */
   @Override
   public int write(ByteBuffer from) throws IOException {

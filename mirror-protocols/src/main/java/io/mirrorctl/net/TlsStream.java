@@ -30,7 +30,8 @@ public final class TlsStream extends BlockingByteStream {
   private int maxBatchBytes = TlsRecordChannel.BUFFER_BYTES - SPARE_BYTES;
 
   /**
-   * Whether the last read filled its destination buffer. The TLS layer can hold leftover data from a record only if the buffer was filled.
+   * Whether the last read filled its destination buffer. The TLS layer can hold leftover data from
+   * a record only if the buffer was filled.
    */
   private boolean wasFull;
 
@@ -100,7 +101,9 @@ public final class TlsStream extends BlockingByteStream {
   }
 
   /**
-   * Enlarges the buffers to fit the given number of bytes. Afterwards, a single read or {@link #writeNow} call can transfer up to {@code bytes} bytes. This method must be called immediately after the handshake.
+   * Enlarges the buffers to fit the given number of bytes. Afterwards, a single read or {@link
+   * #writeNow} call can transfer up to {@code bytes} bytes. This method must be called immediately
+   * after the handshake.
    */
   public void enlargeBuffers(int bytes) {
     records.enlargeBuffers(bytes + SPARE_BYTES);

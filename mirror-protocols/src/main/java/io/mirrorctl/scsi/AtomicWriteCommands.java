@@ -19,7 +19,10 @@ import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
- * The commands that change blocks atomically. Two commands, COMPARE AND WRITE and ORWRITE, read blocks and then update them. No other initiator, node or NBD client can write to the blocks between the read and the update. WRITE ATOMIC writes either all of its blocks or none, regardless of failures.
+ * The commands that change blocks atomically. Two commands, COMPARE AND WRITE and ORWRITE, read
+ * blocks and then update them. No other initiator, node or NBD client can write to the blocks
+ * between the read and the update. WRITE ATOMIC writes either all of its blocks or none, regardless
+ * of failures.
  */
 final class AtomicWriteCommands {
   static final List<Opcode> COMMANDS =
@@ -118,7 +121,8 @@ final class AtomicWriteCommands {
   }
 
   /**
-   * Applies the update to the command's blocks. If the command has a length of zero, this method does nothing and returns true.
+   * Applies the update to the command's blocks. If the command has a length of zero, this method
+   * does nothing and returns true.
    */
   private static boolean update(ScsiTask task, BlockDevice.Update update) throws IOException {
     int length = (int) task.bytes();

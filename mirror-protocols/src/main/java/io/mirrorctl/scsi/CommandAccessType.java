@@ -8,7 +8,8 @@ import io.mirrorctl.scsi.protocol.AccessState;
  */
 enum CommandAccessType {
   /**
-   * The commands INQUIRY, REPORT LUNS and REQUEST SENSE. These commands are always allowed, and they leave any unit attention pending for the next command.
+   * The commands INQUIRY, REPORT LUNS and REQUEST SENSE. These commands are always allowed, and
+   * they leave any unit attention pending for the next command.
    */
   IDENTITY,
   /** Commands that report on the unit: REPORT SUPPORTED OPERATION CODES, LOG SENSE. */

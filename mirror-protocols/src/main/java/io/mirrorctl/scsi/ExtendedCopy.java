@@ -236,7 +236,8 @@ final class ExtendedCopy {
    */
   private static final class CopyUnits {
     /**
-     * The COPY ABORTED sense data that is reported when the source or destination unit refuses or fails a request.
+     * The COPY ABORTED sense data that is reported when the source or destination unit refuses or
+     * fails a request.
      */
     private static final Sense TARGET_FAILED = new Sense(0xa, 0x0d01);
 

@@ -119,7 +119,8 @@ public final class LogicalUnit {
   }
 
   /**
-   * Queues a unit attention for each nexus, except the nexus that the given session uses. A session's nexus is identified by its initiator port and target port.
+   * Queues a unit attention for each nexus, except the nexus that the given session uses. A
+   * session's nexus is identified by its initiator port and target port.
    */
   void notifyAllExcept(Optional<NexusSession> but, int attention) {
     for (LunNexusState one : nexuses) {
@@ -158,7 +159,9 @@ public final class LogicalUnit {
   }
 
   /**
-   * Returns whether the change is a reset that another head executed. After a reset on another head, this head still has to abort the commands of the given nexus. This head does not abort forwarded commands, because the head that forwarded them does so.
+   * Returns whether the change is a reset that another head executed. After a reset on another
+   * head, this head still has to abort the commands of the given nexus. This head does not abort
+   * forwarded commands, because the head that forwarded them does so.
    */
   private static boolean isResetElsewhere(LunRecord.Change change, TargetNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET
@@ -167,7 +170,9 @@ public final class LogicalUnit {
   }
 
   /**
-   * Returns whether commands may have been aborted since the given version of the LUN record. A version higher than the current one must come from an earlier record that was lost, so it also yields true.
+   * Returns whether commands may have been aborted since the given version of the LUN record. A
+   * version higher than the current one must come from an earlier record that was lost, so it also
+   * yields true.
    */
   boolean hasAbortedSince(long version, LunRecord now) {
     return version < now.version() ? version < lastAbort : version > now.version();
@@ -189,9 +194,7 @@ public final class LogicalUnit {
     return groups;
   }
 
-  /**
-   * Returns whether the LUN record gives another head exclusive use of the medium.
-   */
+  /** Returns whether the LUN record gives another head exclusive use of the medium. */
   boolean isElsewhere(LunRecord record) {
     return groups.proxy() != null && !groups.isMaster(record);
   }

@@ -63,14 +63,18 @@ public interface LunMasterCommandForwarder {
     boolean isAborted();
 
     /**
-     * Returns whether the command is a visit. A visit is a command that is forwarded to the presumed owner of its {@linkplain io.mirrorctl.core.block.SharedRanges block ranges}. The result of a visit is null if the receiving head does not own the ranges, or if the command does not succeed.
+     * Returns whether the command is a visit. A visit is a command that is forwarded to the
+     * presumed owner of its {@linkplain io.mirrorctl.core.block.SharedRanges block ranges}. The
+     * result of a visit is null if the receiving head does not own the ranges, or if the command
+     * does not succeed.
      */
     default boolean isVisit() {
       return false;
     }
 
     /**
-     * Reports that this head should now acquire the lock on the command's range instead of forwarding more commands. The other head has already executed this forwarded command.
+     * Reports that this head should now acquire the lock on the command's range instead of
+     * forwarding more commands. The other head has already executed this forwarded command.
      */
     default void takeNext() {}
 
@@ -81,7 +85,8 @@ public interface LunMasterCommandForwarder {
     void onCapacityReported(long blocks);
 
     /**
-     * Reports the result of a command that was started asynchronously. The result is as for {@link LunMasterCommandForwarder#execute}. This method is called once and must not block.
+     * Reports the result of a command that was started asynchronously. The result is as for {@link
+     * LunMasterCommandForwarder#execute}. This method is called once and must not block.
      */
     void ended(@Nullable ScsiResult result);
 
@@ -115,7 +120,9 @@ public interface LunMasterCommandForwarder {
   void ended(NexusSession session);
 
   /**
-   * Signals that contact with the master was lost, so that the outcome of a forwarded command is unknown. If the forwarded command has not started yet, it never will. If the forwarded command has already locked its range at the master, newer commands wait until it finishes.
+   * Signals that contact with the master was lost, so that the outcome of a forwarded command is
+   * unknown. If the forwarded command has not started yet, it never will. If the forwarded command
+   * has already locked its range at the master, newer commands wait until it finishes.
    */
   final class LostException extends DeviceException {
     private static final long serialVersionUID = 1L;

@@ -37,7 +37,8 @@ final class LunNexusState {
   private final LostWriteReporter lost;
 
   /**
-   * The number of write-loss events that the initiator certainly knows about. A loss notification counts as received once the initiator sends another flush.
+   * The number of write-loss events that the initiator certainly knows about. A loss notification
+   * counts as received once the initiator sends another flush.
    */
   private volatile long known;
 
@@ -152,9 +153,7 @@ final class LunNexusState {
 
     private final BlockDevice device;
 
-    /**
-     * The number of times that the device had already lost writes when the unit was created.
-     */
+    /** The number of times that the device had already lost writes when the unit was created. */
     private final long first;
 
     /** The departed initiators, with the most recent departure last. */
@@ -167,7 +166,8 @@ final class LunNexusState {
     }
 
     /**
-     * Records that a nexus has ended. This method also records how many write-loss events the initiator is known to have been notified of.
+     * Records that a nexus has ended. This method also records how many write-loss events the
+     * initiator is known to have been notified of.
      */
     synchronized void left(Registrant who, long heard) {
       gone.putLast(who, heard);
@@ -178,7 +178,9 @@ final class LunNexusState {
 
     /**
      * Returns how many write-loss events need not be reported to the initiator of a new nexus.
-     * @param hasWritten whether the initiator may have written to the unit through this head, even if this tracker has no entry for the initiator
+     *
+     * @param hasWritten whether the initiator may have written to the unit through this head, even
+     *     if this tracker has no entry for the initiator
      */
     long reportedTo(Registrant who, boolean hasWritten) {
       long ifUnknown = hasWritten ? first : device.losses();

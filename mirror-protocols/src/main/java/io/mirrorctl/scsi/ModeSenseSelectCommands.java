@@ -15,7 +15,8 @@ import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
- * The MODE SENSE and MODE SELECT commands. A mode parameter list consists of a header, an optional block descriptor with the unit's size, and mode pages.
+ * The MODE SENSE and MODE SELECT commands. A mode parameter list consists of a header, an optional
+ * block descriptor with the unit's size, and mode pages.
  */
 final class ModeSenseSelectCommands {
   static final List<Opcode> COMMANDS =

@@ -28,7 +28,8 @@ final class Opcode {
   private final int action;
 
   /**
-   * The mask of the unsupported bits in the first eight CDB bytes. The {@code unusedTail} field is the mask for CDB bytes 8 to 15.
+   * The mask of the unsupported bits in the first eight CDB bytes. The {@code unusedTail} field is
+   * the mask for CDB bytes 8 to 15.
    */
   private final long unusedHead;
 
@@ -129,7 +130,8 @@ final class Opcode {
   }
 
   /**
-   * Declares the most restrictive ALUA access state in which a port group accepts the command. A port group in a less restrictive state accepts the command too.
+   * Declares the most restrictive ALUA access state in which a port group accepts the command. A
+   * port group in a less restrictive state accepts the command too.
    */
   Opcode acceptedIn(AccessState state) {
     worst = state;

@@ -119,7 +119,9 @@ final class PersistentReserveOutCommands {
   }
 
   /**
-   * Returns whether two sessions connect the same initiator port and target port. A new session between the same ports implies that the earlier session has ended, even if no one has reported that yet.
+   * Returns whether two sessions connect the same initiator port and target port. A new session
+   * between the same ports implies that the earlier session has ended, even if no one has reported
+   * that yet.
    */
   private static boolean isSame(NexusSession holder, NexusSession session) {
     return holder.registrant().equals(session.registrant());

@@ -42,7 +42,10 @@ public interface PortGroups {
       };
 
   /**
-   * Returns the port groups that a LUN record defines, in ascending tag order. All heads (the nodes that serve the unit) normally return the same groups. The results can differ when one head detects an unreachable peer before the others do. This method is called for each command, so it reuses the same list until something changes.
+   * Returns the port groups that a LUN record defines, in ascending tag order. All heads (the nodes
+   * that serve the unit) normally return the same groups. The results can differ when one head
+   * detects an unreachable peer before the others do. This method is called for each command, so it
+   * reuses the same list until something changes.
    *
    * <p>A head keeps its port group even while it is unreachable. A new head may add a port group.
    */
@@ -73,9 +76,16 @@ public interface PortGroups {
   }
 
   /**
-   * Returns a LUN record in which the master is the head (node) of the given port group. An initiator requests a new master with SET TARGET PORT GROUPS. After the change, {@link #by} must reflect the new master. The preferred head stays the same, because it is the operator's choice, whereas Linux sends SET TARGET PORT GROUPS at every path switch. This method is called only when no head is executing a command on the unit. The new record takes effect on all heads simultaneously.
+   * Returns a LUN record in which the master is the head (node) of the given port group. An
+   * initiator requests a new master with SET TARGET PORT GROUPS. After the change, {@link #by} must
+   * reflect the new master. The preferred head stays the same, because it is the operator's choice,
+   * whereas Linux sends SET TARGET PORT GROUPS at every path switch. This method is called only
+   * when no head is executing a command on the unit. The new record takes effect on all heads
+   * simultaneously.
+   *
    * @param group a group returned by {@link #by}
-   * @return the same record if the group's head is already the master, or empty if that head cannot become the master now
+   * @return the same record if the group's head is already the master, or empty if that head cannot
+   *     become the master now
    */
   Optional<LunRecord> master(LunRecord record, int group);
 }

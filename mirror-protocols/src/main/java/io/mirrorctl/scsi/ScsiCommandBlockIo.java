@@ -54,7 +54,10 @@ final class ScsiCommandBlockIo {
   }
 
   /**
-   * Executes a long command piece by piece. Between two pieces, the command can be aborted or the LUN record can change. The remaining pieces may be refused after an abort or after a change to the LUN record.
+   * Executes a long command piece by piece. Between two pieces, the command can be aborted or the
+   * LUN record can change. The remaining pieces may be refused after an abort or after a change to
+   * the LUN record.
+   *
    * @param longest the maximum size of a piece, chosen so that a piece completes within a second
    */
   static void inPieces(ScsiTask task, long bytes, int longest, Piece piece)

@@ -108,7 +108,8 @@ sealed class ScsiRequest permits ScsiTask {
   }
 
   /**
-   * Reads the list of blocks from the command's data. This method applies only to commands that list their blocks in the data instead of the CDB.
+   * Reads the list of blocks from the command's data. This method applies only to commands that
+   * list their blocks in the data instead of the CDB.
    */
   void readList(@Nullable ByteBuffer given) {
     if (opcode.lists()) {
@@ -155,7 +156,8 @@ sealed class ScsiRequest permits ScsiTask {
   }
 
   /**
-   * Returns the unit's size in blocks, as read by the last call to {@link #checkRange}. Returns 0 if {@code checkRange} could not determine the size.
+   * Returns the unit's size in blocks, as read by the last call to {@link #checkRange}. Returns 0
+   * if {@code checkRange} could not determine the size.
    */
   long unitBlocks() {
     return unitBlocks;

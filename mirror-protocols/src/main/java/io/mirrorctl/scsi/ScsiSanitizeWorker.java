@@ -188,7 +188,8 @@ final class ScsiSanitizeWorker {
   }
 
   /**
-   * Wipes the next group of blocks. One call never continues past the end of the current pass over the unit. Returns the total number of blocks processed so far.
+   * Wipes the next group of blocks. One call never continues past the end of the current pass over
+   * the unit. Returns the total number of blocks processed so far.
    */
   private long wipe(SanitizeState now)
       throws IOException, InterruptedException, ScsiStatusException {

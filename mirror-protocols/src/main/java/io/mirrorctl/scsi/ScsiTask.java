@@ -134,7 +134,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether the command is valid except that its transfer is too large to execute in one piece.
+   * Returns whether the command is valid except that its transfer is too large to execute in one
+   * piece.
    */
   boolean isLong() {
     return isLong;
@@ -244,7 +245,9 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Unlocks the LUN record and locks it again, so that pending record changes and aborts can proceed. The command may be refused if the record has changed or an abort has arrived in the meantime.
+   * Unlocks the LUN record and locks it again, so that pending record changes and aborts can
+   * proceed. The command may be refused if the record has changed or an abort has arrived in the
+   * meantime.
    */
   void enterAgain() throws ScsiStatusException {
     leave();
@@ -257,7 +260,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether a reset or a preemption may have occurred while the other head was forwarding the command.
+   * Returns whether a reset or a preemption may have occurred while the other head was forwarding
+   * the command.
    */
   private boolean isStale(LunRecord record) {
     return sentAt != 0 && modifies() && unit().hasAbortedSince(sentAt, record);
@@ -353,7 +357,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * The exception for a command that has waited too long to be executed. This exception is thrown if the caller has stopped waiting for the command, or may have stopped.
+   * The exception for a command that has waited too long to be executed. This exception is thrown
+   * if the caller has stopped waiting for the command, or may have stopped.
    */
   static final class TooLate extends ScsiStatusException {
     private static final long serialVersionUID = 1L;
@@ -382,7 +387,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns the block range that is locked for a split write, if this task is a piece of one; see {@link #piece}.
+   * Returns the block range that is locked for a split write, if this task is a piece of one; see
+   * {@link #piece}.
    */
   SplitWriteRangeLock.@Nullable Range place() {
     return place;
@@ -417,7 +423,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether the command may still modify the unit. A command calls this method once it has nothing left to wait for.
+   * Returns whether the command may still modify the unit. A command calls this method once it has
+   * nothing left to wait for.
    */
   boolean mayChange() {
     return !state.isAborted() && hasTurn() && caller().mayBegin();
@@ -431,7 +438,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Deactivates the task so that it can be started again. Returns false if the task has been aborted.
+   * Deactivates the task so that it can be started again. Returns false if the task has been
+   * aborted.
    */
   boolean pause() {
     leaveUnit();
@@ -439,7 +447,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Pauses the task. Returns null if the task can be executed again. If the task was aborted, returns the result that reports the abort.
+   * Pauses the task. Returns null if the task can be executed again. If the task was aborted,
+   * returns the result that reports the abort.
    */
   @Nullable ScsiResult pausedOrAborted() {
     return pause() ? null : aborted();

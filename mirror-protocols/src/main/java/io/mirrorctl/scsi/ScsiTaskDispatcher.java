@@ -41,7 +41,9 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   private final Opcode opcode;
 
   /**
-   * Whether the other head forwarded the command because this head owns the command's block ranges. If this head cannot execute a forwarded command immediately, the head that forwarded the command executes it instead.
+   * Whether the other head forwarded the command because this head owns the command's block ranges.
+   * If this head cannot execute a forwarded command immediately, the head that forwarded the
+   * command executes it instead.
    */
   private boolean isVisit;
 
@@ -194,7 +196,16 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Returns whether the command comes from a head that may be executing writes for this head. If the other head executes writes for this head, its commands could deadlock by waiting for a long (multi-piece) write. The deadlock would be the following cycle: <ol> <li>The command waits for a long write on this head. <li>This head's long write waits for a write that was forwarded to the other head. <li>The forwarded write waits for a long write on the other head. <li>The other head's long write waits for the command. </ol>
+   * Returns whether the command comes from a head that may be executing writes for this head. If
+   * the other head executes writes for this head, its commands could deadlock by waiting for a long
+   * (multi-piece) write. The deadlock would be the following cycle:
+   *
+   * <ol>
+   *   <li>The command waits for a long write on this head.
+   *   <li>This head's long write waits for a write that was forwarded to the other head.
+   *   <li>The forwarded write waits for a long write on the other head.
+   *   <li>The other head's long write waits for the command.
+   * </ol>
    */
   private boolean isAwaitedElsewhere() {
     LogicalUnit unit = task.unit();
@@ -210,7 +221,8 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Runs the command. Returns null if the command can continue only after a new check that its client is still alive.
+   * Runs the command. Returns null if the command can continue only after a new check that its
+   * client is still alive.
    */
   private @Nullable ScsiResult run() {
     try {

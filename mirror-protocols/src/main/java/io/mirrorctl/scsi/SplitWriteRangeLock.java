@@ -10,13 +10,17 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * A lock on the block ranges of long writes, which are writes that a unit executes in several pieces. Between the pieces of a long write, this head executes no other write in the same range.
+ * A lock on the block ranges of long writes, which are writes that a unit executes in several
+ * pieces. Between the pieces of a long write, this head executes no other write in the same range.
  *
  * <p>This lock does not block EXTENDED COPY, writes through other heads, or writes by NBD clients.
  *
- * <p>A long write can hold its range for some time, because the initiator may still have to send the next piece. A command must therefore not block other commands while it waits for this lock. A waiting command holds neither the {@code LunRecordAccessor} lock nor a range lock of the array.
+ * <p>A long write can hold its range for some time, because the initiator may still have to send
+ * the next piece. A command must therefore not block other commands while it waits for this lock. A
+ * waiting command holds neither the {@code LunRecordAccessor} lock nor a range lock of the array.
  *
- * <p>Threading: safe to call from any thread. If no long write is in progress, a check costs almost nothing.
+ * <p>Threading: safe to call from any thread. If no long write is in progress, a check costs almost
+ * nothing.
  */
 final class SplitWriteRangeLock {
   /** The interval at which a waiting command checks whether it was aborted. */
@@ -113,9 +117,7 @@ final class SplitWriteRangeLock {
     return await(() -> isFree(task) || task.state().isOver(), by);
   }
 
-  /**
-   * Removes a command from the wait queue, because it has ended or is no longer waiting.
-   */
+  /** Removes a command from the wait queue, because it has ended or is no longer waiting. */
   void endTurn(ScsiTask task) {
     queued.remove(task);
     signal();

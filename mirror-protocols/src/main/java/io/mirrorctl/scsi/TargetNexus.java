@@ -35,7 +35,8 @@ final class TargetNexus implements Nexus {
     /** A session of another head; see {@link ForwardedInitiatorSession}. */
     GUEST,
     /**
-     * A session that belongs to another head and has already written through this head. The session's writes used an earlier {@link ForwardedInitiatorSession}, which no longer exists.
+     * A session that belongs to another head and has already written through this head. The
+     * session's writes used an earlier {@link ForwardedInitiatorSession}, which no longer exists.
      */
     KNOWN_GUEST
   }

@@ -46,14 +46,16 @@ final class TargetPortGroupCommands {
   private static final int EXTENDED = 1;
 
   /**
-   * The implicit transition time in seconds. This is the longest time that initiators need to wait for a new master head.
+   * The implicit transition time in seconds. This is the longest time that initiators need to wait
+   * for a new master head.
    */
   private static final int TRANSITION_TIME = 60;
 
   private static final int PREFERRED = 0x80;
 
   /**
-   * The mask of the supported ALUA states, which are all states except "logical block dependent" and "offline".
+   * The mask of the supported ALUA states, which are all states except "logical block dependent"
+   * and "offline".
    */
   private static final int SUPPORTED_STATES = 0x8f;
 
@@ -135,7 +137,8 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Chooses a master so that every port group gets its requested state, and returns the updated LUN record.
+   * Chooses a master so that every port group gets its requested state, and returns the updated LUN
+   * record.
    */
   private static LunRecord next(LunRecord record, List<RequestedState> wanted, ScsiTask task)
       throws ScsiStatusException {
@@ -158,7 +161,9 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Returns whether every port group that the initiator wants optimized is already active. This check matters because a host suspends all I/O to the disk until SET TARGET PORT GROUPS has completed.
+   * Returns whether every port group that the initiator wants optimized is already active. This
+   * check matters because a host suspends all I/O to the disk until SET TARGET PORT GROUPS has
+   * completed.
    */
   private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> wanted) {
     return now.stream()
@@ -167,7 +172,9 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Returns the port groups that could become master, in order of preference. If the initiator has asked to make a group optimized, that group comes first. The groups that are currently optimized come next.
+   * Returns the port groups that could become master, in order of preference. If the initiator has
+   * asked to make a group optimized, that group comes first. The groups that are currently
+   * optimized come next.
    */
   private static List<PortGroup> candidates(List<PortGroup> groups, List<RequestedState> wanted) {
     return groups.stream()

@@ -10,9 +10,11 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * The commands that one I_T nexus has sent to one logical unit. When all of these commands are aborted, the nexus starts a new task set.
+ * The commands that one I_T nexus has sent to one logical unit. When all of these commands are
+ * aborted, the nexus starts a new task set.
  *
- * <p>Threading: safe to call from any thread. Tracking a command takes only two counter updates. A thread waits only when it aborts the set.
+ * <p>Threading: safe to call from any thread. Tracking a command takes only two counter updates. A
+ * thread waits only when it aborts the set.
  */
 final class TaskSet {
   /**
@@ -42,7 +44,8 @@ final class TaskSet {
   }
 
   /**
-   * Registers a command that is about to run. Returns false if the command has been aborted and must not run.
+   * Registers a command that is about to run. Returns false if the command has been aborted and
+   * must not run.
    */
   boolean enter() {
     running.incrementAndGet();

@@ -38,9 +38,7 @@ final class VitalProductDataPages {
 
   private static final int PORT_BYTES = 256;
 
-  /**
-   * The standard length of certain fixed-size pages in bytes, excluding the header.
-   */
+  /** The standard length of certain fixed-size pages in bytes, excluding the header. */
   private static final int LONG_PAGE = 0x3c;
 
   private static final int BINARY = 1;

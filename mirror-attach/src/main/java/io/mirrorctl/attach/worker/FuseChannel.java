@@ -8,9 +8,12 @@ import java.nio.ByteBuffer;
 import java.nio.file.Path;
 
 /**
- * Serves the device as a FUSE file. Each system call transfers one whole message, and the kernel ignores a second reply to a request.
+ * Serves the device as a FUSE file. Each system call transfers one whole message, and the kernel
+ * ignores a second reply to a request.
  *
- * <p>A process that holds the FUSE descriptor must not open the FUSE file or query the file's attributes. If the process were killed while accessing its own FUSE file, the kernel would keep the descriptor open and wait for a reply.
+ * <p>A process that holds the FUSE descriptor must not open the FUSE file or query the file's
+ * attributes. If the process were killed while accessing its own FUSE file, the kernel would keep
+ * the descriptor open and wait for a reply.
  */
 public final class FuseChannel implements KernelBlockRequestChannel {
   public static final Path DEVICE = Path.of("/dev/fuse");

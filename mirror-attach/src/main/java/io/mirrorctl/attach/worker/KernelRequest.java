@@ -68,7 +68,8 @@ final class KernelRequest {
   final List<KernelRequest> waiters = new ArrayList<>();
 
   /**
-   * Whether this acknowledged write has been queued for replay. A replay means that the array may have lacked the data of this write.
+   * Whether this acknowledged write has been queued for replay. A replay means that the array may
+   * have lacked the data of this write.
    */
   boolean replayed;
 
@@ -86,7 +87,8 @@ final class KernelRequest {
   long generation;
 
   /**
-   * Whether this read has already failed once. A retried read fetches only the ranges whose data is not in the request log.
+   * Whether this read has already failed once. A retried read fetches only the ranges whose data is
+   * not in the request log.
    */
   boolean gapsOnly;
 

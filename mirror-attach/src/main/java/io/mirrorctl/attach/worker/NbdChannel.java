@@ -7,9 +7,15 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A channel that serves the kernel's NBD client over a stream socket. The socket outlives the worker process.
+ * A channel that serves the kernel's NBD client over a stream socket. The socket outlives the
+ * worker process.
  *
- * <p>A new worker must know exactly how many bytes the previous worker transferred. However, the return value of a system call is lost when the calling process dies. The system calls {@code recvmmsg} and {@code sendmmsg} also store the byte count in their {@code mmsghdr} argument. Each slot of the request log therefore contains an {@code mmsghdr}. The padding in the {@code mmsghdr} holds the total number of bytes that earlier calls transferred for the slot. A single write to memory updates both the latest byte count and the total.
+ * <p>A new worker must know exactly how many bytes the previous worker transferred. However, the
+ * return value of a system call is lost when the calling process dies. The system calls {@code
+ * recvmmsg} and {@code sendmmsg} also store the byte count in their {@code mmsghdr} argument. Each
+ * slot of the request log therefore contains an {@code mmsghdr}. The padding in the {@code mmsghdr}
+ * holds the total number of bytes that earlier calls transferred for the slot. A single write to
+ * memory updates both the latest byte count and the total.
  */
 final class NbdChannel implements KernelBlockRequestChannel {
   // Offsets in the slot's message area.

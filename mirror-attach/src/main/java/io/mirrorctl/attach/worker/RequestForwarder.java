@@ -19,9 +19,14 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The I/O path of an attached device. This class forwards the kernel's requests to the current node and handles failed requests.
+ * The I/O path of an attached device. This class forwards the kernel's requests to the current node
+ * and handles failed requests.
  *
- * <p>Requests wait until a connection is available. All unflushed writes, discards and zeroing requests are replayed on each new connection. Replaying is safe because of the checks that a node makes before it admits this client ({@link io.mirrorctl.nbd.ExclusiveClientAttachLock}). The node checks that the client's earlier connections have no requests in flight. The node also checks that no other client has written in the meantime.
+ * <p>Requests wait until a connection is available. All unflushed writes, discards and zeroing
+ * requests are replayed on each new connection. Replaying is safe because of the checks that a node
+ * makes before it admits this client ({@link io.mirrorctl.nbd.ExclusiveClientAttachLock}). The node
+ * checks that the client's earlier connections have no requests in flight. The node also checks
+ * that no other client has written in the meantime.
  *
  * <p>Threading: one thread. No method blocks.
  */
@@ -40,12 +45,15 @@ final class RequestForwarder {
   private static final long RETRY_MILLIS = 500;
 
   /**
-   * How long to keep retrying a failing request. This limit applies to a replayed write that the array refuses. The limit also applies to a request that stalls each connection on which it is sent.
+   * How long to keep retrying a failing request. This limit applies to a replayed write that the
+   * array refuses. The limit also applies to a request that stalls each connection on which it is
+   * sent.
    */
   private static final long GIVE_UP_MILLIS = 60_000;
 
   /**
-   * The time after which a request in flight counts as stalled. If the connection is lost, a stalled request is suspected of being the cause.
+   * The time after which a request in flight counts as stalled. If the connection is lost, a
+   * stalled request is suspected of being the cause.
    */
   private static final long STALL_MILLIS = 5_000;
 
@@ -338,7 +346,9 @@ final class RequestForwarder {
   }
 
   /**
-   * Records that a connection was lost with this request in flight. Returns whether this request appears to be the reason why connections keep failing. For example, a request for a bad sector can repeatedly cause the connection to fail.
+   * Records that a connection was lost with this request in flight. Returns whether this request
+   * appears to be the reason why connections keep failing. For example, a request for a bad sector
+   * can repeatedly cause the connection to fail.
    */
   private boolean recordStall(KernelRequest request) {
     long waited = env.millis() - request.sentMillis;

@@ -19,9 +19,14 @@ import org.jspecify.annotations.Nullable;
 /**
  * The shared memory that holds every unanswered request and every unflushed write of a device.
  *
- * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies each request directly into the shared memory, so a request is never lost when the worker dies. The state of a slot changes with a single write to memory. A slot's new state becomes visible only after all the memory writes that it depends on.
+ * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies each
+ * request directly into the shared memory, so a request is never lost when the worker dies. The
+ * state of a slot changes with a single write to memory. A slot's new state becomes visible only
+ * after all the memory writes that it depends on.
  *
- * <p>The last slots and pages of the log are a reserve that never holds acknowledged writes. The reserve keeps the device working even if the rest of the log is full of writes that the array has refused.
+ * <p>The last slots and pages of the log are a reserve that never holds acknowledged writes. The
+ * reserve keeps the device working even if the rest of the log is full of writes that the array has
+ * refused.
  *
  * <p>Threading: only one thread, in one process, may use the log at a time.
  */

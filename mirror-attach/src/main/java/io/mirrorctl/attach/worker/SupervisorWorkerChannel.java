@@ -31,7 +31,8 @@ public final class SupervisorWorkerChannel implements Closeable {
     /** The worker must flush the array and release it. */
     DETACH,
     /**
-     * Reports that the worker can take over. The message text lists the files that the worker needs, one per line.
+     * Reports that the worker can take over. The message text lists the files that the worker
+     * needs, one per line.
      */
     READY,
     /** The worker cannot take over. The text is the reason. */

@@ -7,9 +7,20 @@ import java.util.Set;
 import java.util.function.Consumer;
 
 /**
- * The changes to an attached device that are not durable yet. A change is a write, a discard or a zeroing request.
+ * The changes to an attached device that are not durable yet. A change is a write, a discard or a
+ * zeroing request.
  *
- * <p>Replaying the unflushed changes in order never overwrites newer data, no matter when a worker is killed. Three rules make the replay safe: <ol> <li>Overlapping changes are applied one at a time, oldest first. A flush that covers a change therefore also covers all older overlapping changes. <li>Changes leave the request log oldest first. However, a change may leave the log early if a newer logged change overwrites it completely. <li>A write that the array refuses is exempt from the oldest-first rules. When a newer change overtakes a refused write, the newer data is copied into the refused write. </ol>
+ * <p>Replaying the unflushed changes in order never overwrites newer data, no matter when a worker
+ * is killed. Three rules make the replay safe:
+ *
+ * <ol>
+ *   <li>Overlapping changes are applied one at a time, oldest first. A flush that covers a change
+ *       therefore also covers all older overlapping changes.
+ *   <li>Changes leave the request log oldest first. However, a change may leave the log early if a
+ *       newer logged change overwrites it completely.
+ *   <li>A write that the array refuses is exempt from the oldest-first rules. When a newer change
+ *       overtakes a refused write, the newer data is copied into the refused write.
+ * </ol>
  */
 final class UnflushedWriteQueue {
   private final RequestLog log;
@@ -55,7 +66,8 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Returns whether a change (a write, discard or zeroing request) may be sent now. A change that may not be sent yet is queued again when the overlapping change has ended.
+   * Returns whether a change (a write, discard or zeroing request) may be sent now. A change that
+   * may not be sent yet is queued again when the overlapping change has ended.
    */
   boolean takeTurn(KernelRequest change) {
     List<KernelRequest> others = index.overlapping(change);
@@ -149,7 +161,8 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Queues all unflushed changes for replay on the next connection. Changes that the array has refused are skipped.
+   * Queues all unflushed changes for replay on the next connection. Changes that the array has
+   * refused are skipped.
    */
   void replay() {
     appliedPages = 0;
@@ -177,7 +190,9 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Overlays a read's buffer with the data of the acknowledged writes that overlap the read. Returns the overlapping writes. The disks alone may return stale data, because a loss of unflushed writes stays undetected until the next flush.
+   * Overlays a read's buffer with the data of the acknowledged writes that overlap the read.
+   * Returns the overlapping writes. The disks alone may return stale data, because a loss of
+   * unflushed writes stays undetected until the next flush.
    */
   List<KernelRequest> overlay(KernelRequest read) {
     List<KernelRequest> writes = all.isEmpty() ? List.of() : index.overlapping(read);
@@ -189,7 +204,9 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Returns a counter that increases whenever a replayed write leaves the request log. If the counter changes during a read, the read must be repeated. A concurrent read can miss a replayed write: the data may reach the disks too late and leave the log too early.
+   * Returns a counter that increases whenever a replayed write leaves the request log. If the
+   * counter changes during a read, the read must be repeated. A concurrent read can miss a replayed
+   * write: the data may reach the disks too late and leave the log too early.
    */
   long generation() {
     return generation;

@@ -93,6 +93,7 @@ public final class UsableNodeFinder {
 
   /**
    * Tries each node in turn until one lets this client reattach.
+   *
    * @param first the index of the preferred node
    * @param deviceBytes the minimum size that the array must have
    * @param obstacles receives the reason for each failed attempt

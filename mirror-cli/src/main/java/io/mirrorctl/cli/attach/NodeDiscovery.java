@@ -64,7 +64,8 @@ record NodeDiscovery(List<NbdUri> nodes, NbdClientTls tls) {
     if (own.isEmpty()) {
       throw new CommandException(
           ExitCode.FAILED,
-          "the node serves no arrays over NBD; restart it with an NBD address, or pass" + " the address of another node to this command with --nbd");
+          "the node serves no arrays over NBD; restart it with an NBD address, or pass"
+              + " the address of another node to this command with --nbd");
     }
     Optional<KnownServerAddresses> topology = topology(node, array);
     boolean tls = topology.filter(KnownServerAddresses::requiresTls).isPresent();

@@ -47,9 +47,7 @@ record SystemdMountConfig(HostFilesAndPrograms host, String array) {
         .formatted(array);
   }
 
-  /**
-   * Returns the systemd configuration files that attach an array with the given options.
-   */
+  /** Returns the systemd configuration files that attach an array with the given options. */
   Plan plan(List<String> options, Optional<Path> directory, String mountOptions) {
     Map<String, String> files = new LinkedHashMap<>();
     files.put(optionsFile(), header() + SystemdUnitEscaper.arguments("OPTIONS", options));

@@ -69,7 +69,11 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   }
 
   /**
-   * Returns a command line parser that loads only the commands needed for the given arguments. Most commands run in less time than it takes to load the options of all commands. If the first argument is a command, the parser contains only that command. If the first argument is not a command, the parser fully loads only the commands that appear among the arguments. For every other command, the parser holds just the name, for help and error messages.
+   * Returns a command line parser that loads only the commands needed for the given arguments. Most
+   * commands run in less time than it takes to load the options of all commands. If the first
+   * argument is a command, the parser contains only that command. If the first argument is not a
+   * command, the parser fully loads only the commands that appear among the arguments. For every
+   * other command, the parser holds just the name, for help and error messages.
    */
   public static CommandLine commandLineFor(String... arguments) {
     List<String> words = List.of(arguments);

@@ -92,7 +92,9 @@ record ClusterDefinition(
   }
 
   /**
-   * Returns whether this definition may replace another definition of the same cluster. Both definitions must have the same cluster name, TLS setting and ZooKeeper settings. In addition, this definition must be newer than the one it replaces, or both must list the same hosts.
+   * Returns whether this definition may replace another definition of the same cluster. Both
+   * definitions must have the same cluster name, TLS setting and ZooKeeper settings. In addition,
+   * this definition must be newer than the one it replaces, or both must list the same hosts.
    */
   boolean supersedes(ClusterDefinition other) {
     return name.equals(other.name)
@@ -107,7 +109,9 @@ record ClusterDefinition(
   }
 
   /**
-   * Returns a copy with a new host list. Hosts that stay in the list keep their ZooKeeper IDs. Any unused IDs are assigned, in list order, to hosts that have no ID. The set of ZooKeeper IDs never changes, so old and new majorities of these IDs always overlap.
+   * Returns a copy with a new host list. Hosts that stay in the list keep their ZooKeeper IDs. Any
+   * unused IDs are assigned, in list order, to hosts that have no ID. The set of ZooKeeper IDs
+   * never changes, so old and new majorities of these IDs always overlap.
    */
   ClusterDefinition withHosts(List<ClusterHost> wanted) {
     List<ClusterHost> next = new ArrayList<>(wanted);

@@ -162,7 +162,8 @@ public record CommandOutputReport(ImmutableList<Part> parts) {
     }
 
     /**
-     * Adds reports of the same kind, which appear as a table in human-readable output. The table's header consists of the labels of the first report.
+     * Adds reports of the same kind, which appear as a table in human-readable output. The table's
+     * header consists of the labels of the first report.
      */
     @CanIgnoreReturnValue
     public Builder table(String key, List<CommandOutputReport> rows) {

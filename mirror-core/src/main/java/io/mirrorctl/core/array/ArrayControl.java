@@ -23,8 +23,11 @@ import java.util.UUID;
 public interface ArrayControl {
 
   /**
-   * Checks whether this node already has a disk that another node is adding or re-adding. The disk will receive the given member number. A result of true means that this node can reach the disk.
-   * @throws IOException if this node has the disk but cannot apply the change; the message gives the reason
+   * Checks whether this node already has a disk that another node is adding or re-adding. The disk
+   * will receive the given member number. A result of true means that this node can reach the disk.
+   *
+   * @throws IOException if this node has the disk but cannot apply the change; the message gives
+   *     the reason
    */
   boolean reach(int number, UUID device) throws IOException;
 
@@ -104,7 +107,8 @@ public interface ArrayControl {
   boolean canDoWithout(Set<Integer> numbers);
 
   /**
-   * Returns the numbers of the members that could still be modified by this node's abandoned writes. The result includes a member only if other nodes may rely on it.
+   * Returns the numbers of the members that could still be modified by this node's abandoned
+   * writes. The result includes a member only if other nodes may rely on it.
    */
   Set<Integer> withAbandonedWrites();
 
@@ -124,8 +128,15 @@ public interface ArrayControl {
   void flush();
 
   /**
-   * Pauses member I/O because another node is about to change the set of members. This method works like {@link #quiesce}, except that repeated calls do not nest. A single call of {@link #resume} ends the pause. If a member has failed only on this node, the first call returns without waiting for that member's requests in flight. The node that changes the set of members then decides whether to keep the failed member, and triggers a second call. If the failed member stays in the array, the second call waits for its requests to complete.
-   * @param failing the numbers of the members that are being failed, to which no more requests are sent
+   * Pauses member I/O because another node is about to change the set of members. This method works
+   * like {@link #quiesce}, except that repeated calls do not nest. A single call of {@link #resume}
+   * ends the pause. If a member has failed only on this node, the first call returns without
+   * waiting for that member's requests in flight. The node that changes the set of members then
+   * decides whether to keep the failed member, and triggers a second call. If the failed member
+   * stays in the array, the second call waits for its requests to complete.
+   *
+   * @param failing the numbers of the members that are being failed, to which no more requests are
+   *     sent
    * @param again whether the node that makes the change has received the previous response
    * @return this node's I/O state, which the membership change must take into account
    */
@@ -133,8 +144,10 @@ public interface ArrayControl {
 
   /**
    * The I/O state that a node reports after pausing its I/O.
+   *
    * @param failing the numbers of additional members that are failing on the reporting node
-   * @param missed whether a write has not reached every member, as in {@link ClusterPort.SetChange#missed}
+   * @param missed whether a write has not reached every member, as in {@link
+   *     ClusterPort.SetChange#missed}
    */
   record Held(Set<Integer> failing, boolean missed) {}
 

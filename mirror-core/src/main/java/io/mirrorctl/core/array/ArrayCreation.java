@@ -352,7 +352,10 @@ public final class ArrayCreation {
   }
 
   /**
-   * Writes the array like {@link #write}, on disks that may already have superblocks. The old superblocks are erased first, so that an interruption cannot leave a disk with an old superblock and part of the new bitmap. If this method fails, no disk is a member of the new array.
+   * Writes the array like {@link #write}, on disks that may already have superblocks. The old
+   * superblocks are erased first, so that an interruption cannot leave a disk with an old
+   * superblock and part of the new bitmap. If this method fails, no disk is a member of the new
+   * array.
    */
   public void overwrite() throws IOException {
     for (BlockDevice disk : disks) {

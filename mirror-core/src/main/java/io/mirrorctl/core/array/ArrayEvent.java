@@ -58,7 +58,8 @@ public sealed interface ArrayEvent {
   record WrongData(SectorRange range) implements ArrayEvent {}
 
   /**
-   * All disks hold the same data, but that data does not match its checksum. Either the data or the checksum is wrong. Clients receive the data.
+   * All disks hold the same data, but that data does not match its checksum. Either the data or the
+   * checksum is wrong. Clients receive the data.
    */
   record ChecksumMismatch(SectorRange range) implements ArrayEvent {}
 
@@ -73,7 +74,8 @@ public sealed interface ArrayEvent {
   record SyncStarted(String action) implements ArrayEvent {}
 
   /**
-   * A copy or check operation has ended. The outcome states whether the operation finished, was interrupted or failed, and includes the reason for a failure.
+   * A copy or check operation has ended. The outcome states whether the operation finished, was
+   * interrupted or failed, and includes the reason for a failure.
    */
   record SyncFinished(String action, String outcome) implements ArrayEvent {}
 

@@ -82,14 +82,18 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns whether the note may be obsolete. A clean stop seals the note by recording the array's event count in it. A sealed note becomes stale when a program uses the array without updating the note.
+   * Returns whether the note may be obsolete. A clean stop seals the note by recording the array's
+   * event count in it. A sealed note becomes stale when a program uses the array without updating
+   * the note.
    */
   public boolean isStale(Note note) {
     return note.seal() != 0 && note.seal() != eventsAtAssembly;
   }
 
   /**
-   * Starts maintaining an existing note after assembly. If the note contains the array's current event count, this method removes the count from the note. A note without an event count stays valid if this node crashes. A stale note stays stale until it is replaced.
+   * Starts maintaining an existing note after assembly. If the note contains the array's current
+   * event count, this method removes the count from the note. A note without an event count stays
+   * valid if this node crashes. A stale note stays stale until it is replaced.
    */
   public void maintain() throws IOException {
     if (access.isReadOnly()) {
@@ -196,7 +200,8 @@ public final class ArrayNote {
   }
 
   /**
-   * Writes a note like {@link #write(String)}, and stores the given {@link Note#attributes} with it.
+   * Writes a note like {@link #write(String)}, and stores the given {@link Note#attributes} with
+   * it.
    */
   public long write(String text, int attributes) throws IOException {
     used = true;
@@ -259,7 +264,8 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns the member's note area, if it has one. A write must call this method from inside the I/O gate. The note area's location depends on the size of the bitmap, and that size may change.
+   * Returns the member's note area, if it has one. A write must call this method from inside the
+   * I/O gate. The note area's location depends on the size of the bitmap, and that size may change.
    */
   private Optional<ArrayNoteArea> area(Member member) {
     Superblock own = member.superblock();

@@ -62,7 +62,9 @@ public interface ClusterPort {
   }
 
   /**
-   * Reports that a client request failed on every in-sync member. When all in-sync members fail a request, the array marks none of them faulty. A failure on all members may mean that this node has lost its paths to the disks. This method returns immediately.
+   * Reports that a client request failed on every in-sync member. When all in-sync members fail a
+   * request, the array marks none of them faulty. A failure on all members may mean that this node
+   * has lost its paths to the disks. This method returns immediately.
    */
   default void allFailed() {}
 
@@ -88,8 +90,15 @@ public interface ClusterPort {
   default void confirmUnreachable(int number, Runnable confirmed) {}
 
   /**
-   * Changes the set of members on every node (docs/protocols/array.md, A change of members). The method first waits until no other node can make a change. If the change {@linkplain SetChange#isDone is no longer needed} when the wait ends, the method returns immediately. If the change is still needed, all nodes pause member I/O and drain the requests in flight. During the pause, {@link SetChange#commit} runs on this node and all nodes read the new superblocks. Finally, all nodes resume I/O.
-   * @throws IOException if the change could not start, or {@link SetChange#commit} threw; after this exception, this node can no longer use the array
+   * Changes the set of members on every node (docs/protocols/array.md, A change of members). The
+   * method first waits until no other node can make a change. If the change {@linkplain
+   * SetChange#isDone is no longer needed} when the wait ends, the method returns immediately. If
+   * the change is still needed, all nodes pause member I/O and drain the requests in flight. During
+   * the pause, {@link SetChange#commit} runs on this node and all nodes read the new superblocks.
+   * Finally, all nodes resume I/O.
+   *
+   * @throws IOException if the change could not start, or {@link SetChange#commit} threw; after
+   *     this exception, this node can no longer use the array
    */
   void transact(SetChange change) throws IOException;
 
@@ -105,7 +114,9 @@ public interface ClusterPort {
   default void recordStart(InSyncMembers members) throws IOException {}
 
   /**
-   * Ensures that the cluster has recorded a change of members that another node made. Nodes that run earlier releases do not record their own changes. At the time of the call, I/O is still paused on all nodes.
+   * Ensures that the cluster has recorded a change of members that another node made. Nodes that
+   * run earlier releases do not record their own changes. At the time of the call, I/O is still
+   * paused on all nodes.
    */
   default void recordPeerChange(InSyncMembers members) throws IOException {}
 
@@ -150,7 +161,11 @@ public interface ClusterPort {
   default void redo(RedoUse use) throws IOException {}
 
   /**
-   * Changes the checksum settings by running {@code work}. Before {@code work} runs, every node prepares for the change in {@linkplain PeerChecksumRequestHandler#prepareChange prepareChange}. During the change, other nodes cannot join, leave or change the members. The code in {@code work} is allowed to change the members.
+   * Changes the checksum settings by running {@code work}. Before {@code work} runs, every node
+   * prepares for the change in {@linkplain PeerChecksumRequestHandler#prepareChange prepareChange}.
+   * During the change, other nodes cannot join, leave or change the members. The code in {@code
+   * work} is allowed to change the members.
+   *
    * @throws IOException if a node refuses, in which case {@code work} has not run
    */
   default void changeChecksums(long neededSectors, Work work) throws IOException {
@@ -158,7 +173,10 @@ public interface ClusterPort {
   }
 
   /**
-   * Asks the node in the given slot which blocks have been written; see {@link PeerChecksumRequestHandler#writtenBlocks}. This method must be called within {@link #exclusively}.
+   * Asks the node in the given slot which blocks have been written; see {@link
+   * PeerChecksumRequestHandler#writtenBlocks}. This method must be called within {@link
+   * #exclusively}.
+   *
    * @return empty if no node replies for that slot
    */
   default Optional<BitSet> writtenBlocks(int slot, long first, int count) throws IOException {
@@ -208,7 +226,9 @@ public interface ClusterPort {
   }
 
   /**
-   * Returns the incarnation number of the node that holds the given slot. Each node writes its incarnation number into the array's ownership records. Returns empty if the incarnation is unknown.
+   * Returns the incarnation number of the node that holds the given slot. Each node writes its
+   * incarnation number into the array's ownership records. Returns empty if the incarnation is
+   * unknown.
    */
   default OptionalLong incarnation(int slot) {
     return OptionalLong.empty();
@@ -224,7 +244,8 @@ public interface ClusterPort {
   }
 
   /**
-   * The owner of an array. While the array is in use, the owner's identity is stored in an ownership record on the member disks.
+   * The owner of an array. While the array is in use, the owner's identity is stored in an
+   * ownership record on the member disks.
    */
   interface Claimant {
     /** Returns the owner, which does not change while the array is in use. */
@@ -269,12 +290,16 @@ public interface ClusterPort {
     Set<Integer> failing();
 
     /**
-     * Returns the numbers of the suspect members, which failed on this node but may work on other nodes. Suspect members exist only if {@link ClusterPort#checksPaths path checking} is enabled. The status of every suspect member is decided before the change is made.
+     * Returns the numbers of the suspect members, which failed on this node but may work on other
+     * nodes. Suspect members exist only if {@link ClusterPort#checksPaths path checking} is
+     * enabled. The status of every suspect member is decided before the change is made.
      */
     Set<Integer> suspects();
 
     /**
-     * Confirms that the given members have failed for all nodes, because no other node has a better path to these members. A failed member that {@linkplain ArrayControl#isBack responds again} is re-added after the change.
+     * Confirms that the given members have failed for all nodes, because no other node has a better
+     * path to these members. A failed member that {@linkplain ArrayControl#isBack responds again}
+     * is re-added after the change.
      */
     void confirm(Set<Integer> numbers);
 
@@ -325,19 +350,31 @@ public interface ClusterPort {
     void alsoFailing(Set<Integer> numbers);
 
     /**
-     * Reports that a write on another node has failed to reach some member since the last change of members. The other node may be marking that member as faulty, or may have returned the error to its client. After this report, the current change must not mark any member as in sync, because the member could have missed the failed write. This method is called between {@link #hold} and {@link #commit}.
+     * Reports that a write on another node has failed to reach some member since the last change of
+     * members. The other node may be marking that member as faulty, or may have returned the error
+     * to its client. After this report, the current change must not mark any member as in sync,
+     * because the member could have missed the failed write. This method is called between {@link
+     * #hold} and {@link #commit}.
      */
     void missed();
 
     /**
-     * Writes the change durably to the members and applies the change on this node. If the change is impossible, this method writes the previous set of members again, with a higher event count. The reason for a rejected change is saved for the caller.
+     * Writes the change durably to the members and applies the change on this node. If the change
+     * is impossible, this method writes the previous set of members again, with a higher event
+     * count. The reason for a rejected change is saved for the caller.
+     *
      * @throws IOException if the superblocks of the members cannot be made consistent
      */
     Committed commit() throws IOException;
 
     /**
-     * Records in the superblocks which members are excluded. This method is called after all nodes have adopted the change and before they resume I/O. Until this method has run, the superblocks indicate that the excluded members may have newer data. A node that starts the array without the excluded members is thus warned that it may lack data.
-     * @return empty on success. If a member failed in the meantime, the result is a new state. All nodes must adopt the new state before this method is called again
+     * Records in the superblocks which members are excluded. This method is called after all nodes
+     * have adopted the change and before they resume I/O. Until this method has run, the
+     * superblocks indicate that the excluded members may have newer data. A node that starts the
+     * array without the excluded members is thus warned that it may lack data.
+     *
+     * @return empty on success. If a member failed in the meantime, the result is a new state. All
+     *     nodes must adopt the new state before this method is called again
      * @throws IOException if the superblocks of the members cannot be made consistent
      */
     Optional<Committed> conclude() throws IOException;
@@ -416,9 +453,7 @@ public interface ClusterPort {
       return new SectorRange(parts.getFirst().start(), parts.getLast().end());
     }
 
-    /**
-     * Returns whether the given range lies entirely within one part of this resync window.
-     */
+    /** Returns whether the given range lies entirely within one part of this resync window. */
     public boolean holds(SectorRange range) {
       return parts.stream().anyMatch(part -> part.contains(range));
     }

@@ -259,9 +259,7 @@ public final class Members {
     }
   }
 
-  /**
-   * A change of the member set that marks a member as faulty at an operator's request.
-   */
+  /** A change of the member set that marks a member as faulty at an operator's request. */
   private record Failing(Member member) implements MemberSetManager.Step {
     static final String CAUSE = "failed by the operator";
 
@@ -380,7 +378,8 @@ public final class Members {
     reAdd(device, patience, ReAddPreconditionCheck.NONE);
   }
 
-  void reAdd(BlockDevice device, SearchTime patience, ReAddPreconditionCheck guard) throws IOException {
+  void reAdd(BlockDevice device, SearchTime patience, ReAddPreconditionCheck guard)
+      throws IOException {
     BlockDevice disk = watch.guard(device);
     retryUntilFound(
         patience,
@@ -416,9 +415,7 @@ public final class Members {
             replacing(set.plus(new MirrorLeg(member, -1, new MemberState.Spare())), old, member));
   }
 
-  /**
-   * A function that computes the member set that results from adding a new member.
-   */
+  /** A function that computes the member set that results from adding a new member. */
   private interface Placement {
     MemberSet of(MemberSet set, Member member) throws IOException;
   }
@@ -461,7 +458,9 @@ public final class Members {
   }
 
   /**
-   * Applies a change that adds a disk. If the new disk has larger sectors than every member, this method blocks writes and copies during the change. Writes must be blocked because requests in flight are still aligned to the old, smaller sector size.
+   * Applies a change that adds a disk. If the new disk has larger sectors than every member, this
+   * method blocks writes and copies during the change. Writes must be blocked because requests in
+   * flight are still aligned to the old, smaller sector size.
    */
   private void change(BlockDevice incoming, MemberSetManager.Step step) throws IOException {
     int sector = incoming.blockSizes().minimum();

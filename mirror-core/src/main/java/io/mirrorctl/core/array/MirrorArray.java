@@ -10,10 +10,10 @@ import io.mirrorctl.core.array.internal.atomic.AtomicWrites;
 import io.mirrorctl.core.array.internal.atomic.DeadNodeAtomicWriteReplayer;
 import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
-import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystemFactory;
 import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
 import io.mirrorctl.core.array.internal.integrity.ChecksumResyncIoGuard;
+import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
+import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystemFactory;
 import io.mirrorctl.core.array.internal.integrity.DamageLog;
 import io.mirrorctl.core.array.internal.integrity.DamageRecordStorage;
 import io.mirrorctl.core.array.internal.integrity.HoleVerifyingExtentReader;
@@ -509,7 +509,9 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns a variant of {@link #device()} that accepts unaligned requests. Requests must still be aligned if the array is shared, or if its superblocks record a logical block size for md. The returned device does not advertise the sector size, so do not export the device to hosts.
+   * Returns a variant of {@link #device()} that accepts unaligned requests. Requests must still be
+   * aligned if the array is shared, or if its superblocks record a logical block size for md. The
+   * returned device does not advertise the sector size, so do not export the device to hosts.
    */
   public BlockDevice unalignedDevice() {
     return device(1);
@@ -768,7 +770,9 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Computes the checksums of recently written blocks, for at most a few seconds. For an unshared array, {@link #close} calls this method. For a shared array, call this method before acquiring the token (the cluster lock that serializes changes to the array).
+   * Computes the checksums of recently written blocks, for at most a few seconds. For an unshared
+   * array, {@link #close} calls this method. For a shared array, call this method before acquiring
+   * the token (the cluster lock that serializes changes to the array).
    */
   public void finishChecksums() {
     new ShutdownChecksumUpdater(checksums.work(), scrubbing, cluster, env.ticker()).run();
@@ -785,7 +789,8 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Announces that the array is about to be closed. Some callers stop other work before they call {@link #close}. Call this method before stopping any work that may be hanging on a disk.
+   * Announces that the array is about to be closed. Some callers stop other work before they call
+   * {@link #close}. Call this method before stopping any work that may be hanging on a disk.
    */
   public void aboutToClose() {
     watch.closing();

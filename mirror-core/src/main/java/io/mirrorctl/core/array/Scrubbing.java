@@ -2,8 +2,8 @@ package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
 import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
+import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier;
 import io.mirrorctl.core.array.internal.integrity.MemberRangeBuffers;
 import io.mirrorctl.core.array.internal.io.BadBlockRepair;
@@ -88,7 +88,8 @@ public final class Scrubbing {
     record Mend() implements Correction {}
 
     /**
-     * Repairs a block like {@link Mend} if the checksums identify the correct copy. Any other block is repaired from the member that serves reads, so that readers see no change.
+     * Repairs a block like {@link Mend} if the checksums identify the correct copy. Any other block
+     * is repaired from the member that serves reads, so that readers see no change.
      */
     record FromReader() implements Correction {}
 
@@ -125,7 +126,8 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns an upcoming range to check. The range covers at least the given number of sectors, because its end is rounded up to a boundary that {@link #next} uses.
+   * Returns an upcoming range to check. The range covers at least the given number of sectors,
+   * because its end is rounded up to a boundary that {@link #next} uses.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long size = sizeSectors();
@@ -261,7 +263,9 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns the sectors that differ between members, plus the sectors that hold the same wrong data on all members.
+   * Returns the sectors that differ between members, plus the sectors that hold the same wrong data
+   * on all members.
+   *
    * @param wrong the members that do not match their checksums, by block
    */
   private List<Mismatch> compare(
@@ -290,7 +294,8 @@ public final class Scrubbing {
   }
 
   /**
-   * Removes a repaired range from the damage record. Whatever data a repair leaves in the range counts as correct.
+   * Removes a repaired range from the damage record. Whatever data a repair leaves in the range
+   * counts as correct.
    */
   private void acceptDamage(SectorRange range) {
     checksums.wrongData().stamps().changed(range);

@@ -11,7 +11,10 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A final pass that recomputes out-of-date checksums before a node stops. On disk, a flag marks each checksum page that contains out-of-date checksums. Only this node knows which blocks of a flagged page are affected. Without this pass, all blocks of a flagged page would lose their checksums when the node stops.
+ * A final pass that recomputes out-of-date checksums before a node stops. On disk, a flag marks
+ * each checksum page that contains out-of-date checksums. Only this node knows which blocks of a
+ * flagged page are affected. Without this pass, all blocks of a flagged page would lose their
+ * checksums when the node stops.
  *
  * <p>Threading: one thread, after the clients have stopped.
  */
@@ -20,7 +23,8 @@ final class ShutdownChecksumUpdater {
       System.getLogger(ShutdownChecksumUpdater.class.getName());
 
   /**
-   * The time limit for computing checksums at shutdown. No new resync window is started after the time limit. Checksum pages that are not finished in time stay marked as out of date.
+   * The time limit for computing checksums at shutdown. No new resync window is started after the
+   * time limit. Checksum pages that are not finished in time stay marked as out of date.
    */
   private static final long LIMIT_NANOS = TimeUnit.SECONDS.toNanos(5);
 

@@ -8,17 +8,21 @@ import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.metadata.BitmapSlotStorage;
-import io.mirrorctl.core.array.internal.sync.ResyncRangeCopier;
 import io.mirrorctl.core.array.internal.sync.FullResyncPass;
+import io.mirrorctl.core.array.internal.sync.ResyncRangeCopier;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
 
 /**
- * The pending resync and rebuild work of an array. The data is copied one range at a time. The {@code resync} package decides when and how fast to copy.
+ * The pending resync and rebuild work of an array. The data is copied one range at a time. The
+ * {@code resync} package decides when and how fast to copy.
  *
- * <p>A single pass handles both resync and rebuild. If the in-sync members may differ in a chunk, that chunk is copied to every member that receives writes. A member that is being rebuilt receives all data above its {@code recovery_offset}. After a bitmap-based re-add, the member receives only the chunks that are marked in the bitmap.
+ * <p>A single pass handles both resync and rebuild. If the in-sync members may differ in a chunk,
+ * that chunk is copied to every member that receives writes. A member that is being rebuilt
+ * receives all data above its {@code recovery_offset}. After a bitmap-based re-add, the member
+ * receives only the chunks that are marked in the bitmap.
  *
  * <p>Threading: only one thread at a time may run a pass. Any thread may call {@link #isIdle}.
  */
@@ -81,8 +85,8 @@ public final class SyncWork {
 
   /**
    * Starts a pass over the array in its current state. Returns empty if there is nothing to do, or
-   * if a pass cannot start now. The caller must end the pass with {@code FullResyncPass.finish} or {@code
-   * FullResyncPass.abort}.
+   * if a pass cannot start now. The caller must end the pass with {@code FullResyncPass.finish} or
+   * {@code FullResyncPass.abort}.
    *
    * @throws IOException if the loss of a member cannot be recorded; nothing is copied until it has
    *     been recorded
@@ -137,7 +141,8 @@ public final class SyncWork {
   }
 
   /**
-   * Returns whether a change of members is waiting for the current sync pass to end. A change of members makes the current pass outdated.
+   * Returns whether a change of members is waiting for the current sync pass to end. A change of
+   * members makes the current pass outdated.
    */
   public boolean isHeld() {
     return syncGate.isHeld();

@@ -20,11 +20,17 @@ import java.util.function.BooleanSupplier;
 /**
  * A writer that sends dirty bitmap pages to the members, one batch at a time.
  *
- * <p>While a batch is being written, pages accumulate for the next batch. All threads that wait for the same batch share one write and one flush. Because batches do not overlap, an older image of a page never overwrites a newer image.
+ * <p>While a batch is being written, pages accumulate for the next batch. All threads that wait for
+ * the same batch share one write and one flush. Because batches do not overlap, an older image of a
+ * page never overwrites a newer image.
  *
- * <p>Threading: every method requires the bitmap's lock, with a hold count of exactly one. The method {@link #await} releases the lock while it waits. A separate thread writes the batches without holding the lock, so interrupting a waiting thread does not stop a batch.
+ * <p>Threading: every method requires the bitmap's lock, with a hold count of exactly one. The
+ * method {@link #await} releases the lock while it waits. A separate thread writes the batches
+ * without holding the lock, so interrupting a waiting thread does not stop a batch.
  *
- * <p>Failure: the pages of a failed batch stay dirty. The pages of a failed batch are written again in the next batch that a caller waits for. A failure is reported only to the callers that were already waiting when the batch began.
+ * <p>Failure: the pages of a failed batch stay dirty. The pages of a failed batch are written again
+ * in the next batch that a caller waits for. A failure is reported only to the callers that were
+ * already waiting when the batch began.
  */
 final class BitmapPageBatchWriter {
   /**
@@ -34,7 +40,8 @@ final class BitmapPageBatchWriter {
   private static final int MAX_PAGES_PER_BATCH = 1024;
 
   /**
-   * The source of the pages' contents. The methods of this interface are called with the bitmap's lock held.
+   * The source of the pages' contents. The methods of this interface are called with the bitmap's
+   * lock held.
    */
   interface Source {
     /** Fills the buffer, from 0 to its capacity, with the current contents of the page. */
@@ -63,7 +70,8 @@ final class BitmapPageBatchWriter {
   private long written;
 
   /**
-   * The start time of the newest batch. While a batch is waiting to begin, this field holds the time at which a writer thread was requested.
+   * The start time of the newest batch. While a batch is waiting to begin, this field holds the
+   * time at which a writer thread was requested.
    */
   private long begunAt;
 
@@ -146,6 +154,7 @@ final class BitmapPageBatchWriter {
 
   /**
    * Requests a write of the scheduled pages, even if no thread is waiting for them.
+   *
    * @return whether the caller must call {@link #startWriter} after releasing the lock
    */
   boolean requestWrite() {
@@ -163,7 +172,9 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Starts the thread that writes batches. The caller must already have been chosen to start the thread, for example by {@code requestWrite}.
+   * Starts the thread that writes batches. The caller must already have been chosen to start the
+   * thread, for example by {@code requestWrite}.
+   *
    * @throws RejectedExecutionException if no thread is available; the pages stay scheduled
    */
   void startWriter() {
@@ -276,7 +287,9 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Writes batches of bitmap pages, and then starts the data writes that were waiting for the last batch. The data writes start last because a disk may block them, which would delay the next batch.
+   * Writes batches of bitmap pages, and then starts the data writes that were waiting for the last
+   * batch. The data writes start last because a disk may block them, which would delay the next
+   * batch.
    */
   private void run() {
     try {
@@ -287,7 +300,8 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Writes batches as long as pages are scheduled and a caller is waiting. The loop also stops if a batch fails.
+   * Writes batches as long as pages are scheduled and a caller is waiting. The loop also stops if a
+   * batch fails.
    */
   private void writeBatches() {
     boolean more = true;
@@ -311,7 +325,9 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Fills a batch with the scheduled pages, if a caller is waiting or has requested a write. If this method throws, the batch has already begun, and the caller must {@linkplain #end end} the batch as failed. If a failed batch were never ended, all waiting callers would block forever.
+   * Fills a batch with the scheduled pages, if a caller is waiting or has requested a write. If
+   * this method throws, the batch has already begun, and the caller must {@linkplain #end end} the
+   * batch as failed. If a failed batch were never ended, all waiting callers would block forever.
    */
   private boolean begin(List<BitmapPage> batch) {
     lock.lock();

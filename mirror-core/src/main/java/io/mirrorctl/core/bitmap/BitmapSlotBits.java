@@ -10,11 +10,17 @@ import java.util.Arrays;
 import java.util.BitSet;
 
 /**
- * Two in-memory copies of a bitmap slot's bits. The first copy holds the desired bits. The second copy holds the bits that are known to be durable on every member.
+ * Two in-memory copies of a bitmap slot's bits. The first copy holds the desired bits. The second
+ * copy holds the bits that are known to be durable on every member.
  *
- * <p>A page image is a snapshot of a bitmap page, encoded for writing to disk. A bit is <em>stable</em> if it is set in both the newest page image and the newest durable page image. A stable bit is still set after a crash, even if the crash interrupts a page write. A bit stops being stable as soon as a page write that clears it is prepared. A bit becomes stable when a page write that sets it is durable.
+ * <p>A page image is a snapshot of a bitmap page, encoded for writing to disk. A bit is
+ * <em>stable</em> if it is set in both the newest page image and the newest durable page image. A
+ * stable bit is still set after a crash, even if the crash interrupts a page write. A bit stops
+ * being stable as soon as a page write that clears it is prepared. A bit becomes stable when a page
+ * write that sets it is durable.
  *
- * <p>Threading: the bitmap's lock guards this class, but any thread may call {@link #areStable}. Each page has at most one write in flight.
+ * <p>Threading: the bitmap's lock guards this class, but any thread may call {@link #areStable}.
+ * Each page has at most one write in flight.
  */
 final class BitmapSlotBits {
   private static final int PAGE_WORDS = BitmapPage.BYTES / Long.BYTES;
@@ -90,7 +96,8 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Returns the first chunk at or after the given chunk whose bit is set. Returns the total number of chunks if no set bit is found.
+   * Returns the first chunk at or after the given chunk whose bit is set. Returns the total number
+   * of chunks if no set bit is found.
    */
   long nextSet(long chunk) {
     return nextWith(chunk, 0);
@@ -125,7 +132,8 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Returns whether the bits of all chunks from {@code first} to {@code last}, inclusive, are stable. A stable bit is certain to be still set after a crash.
+   * Returns whether the bits of all chunks from {@code first} to {@code last}, inclusive, are
+   * stable. A stable bit is certain to be still set after a crash.
    */
   boolean areStable(long first, long last) {
     long[] words = stable;

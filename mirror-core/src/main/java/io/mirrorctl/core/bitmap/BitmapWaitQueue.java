@@ -76,7 +76,8 @@ final class BitmapWaitQueue {
       try {
         next.accept(batch);
       } catch (RuntimeException | Error e) { // The other writes must still be started.
-        LOG.log(Level.ERROR, "failed to start a write that was waiting for the write-intent bitmap", e);
+        LOG.log(
+            Level.ERROR, "failed to start a write that was waiting for the write-intent bitmap", e);
       }
       next = batch.hasRoom() ? ready.poll() : null;
     }

@@ -5,11 +5,21 @@ import java.lang.invoke.MethodHandles;
 import java.lang.invoke.VarHandle;
 
 /**
- * A page that holds the counters of {@value #CHUNKS} chunks. As in Linux md, each counter has 16 bits and consists of two flags and a count.
+ * A page that holds the counters of {@value #CHUNKS} chunks. As in Linux md, each counter has 16
+ * bits and consists of two flags and a count.
  *
- * <p>The count is 0 if the chunk's bit is clear. The count is 1 or 2 if the chunk has no writer but its bit is still set. A periodic task, the sweep, clears the bits of idle chunks. A count above 2 is the number of writers plus 2. A count of 1 can mean that the chunk has not been written since the last sweep pass. The count is also 1 if the chunk's bit was set {@linkplain SequentialWritePredictor ahead of a predicted write}. If either flag is set, the count is at least 2. After any activity on a chunk, the sweep therefore needs two passes to clear the chunk's bit.
+ * <p>The count is 0 if the chunk's bit is clear. The count is 1 or 2 if the chunk has no writer but
+ * its bit is still set. A periodic task, the sweep, clears the bits of idle chunks. A count above 2
+ * is the number of writers plus 2. A count of 1 can mean that the chunk has not been written since
+ * the last sweep pass. The count is also 1 if the chunk's bit was set {@linkplain
+ * SequentialWritePredictor ahead of a predicted write}. If either flag is set, the count is at
+ * least 2. After any activity on a chunk, the sweep therefore needs two passes to clear the chunk's
+ * bit.
  *
- * <p>Threading: a thread must hold the bitmap's lock to change a counter to zero or from zero. Any thread may change a counter from one nonzero value to another, using compare-and-set. A page is dropped only when all its counters are zero. A dropped page is never used again, because raising any of its counters from zero requires the bitmap's lock.
+ * <p>Threading: a thread must hold the bitmap's lock to change a counter to zero or from zero. Any
+ * thread may change a counter from one nonzero value to another, using compare-and-set. A page is
+ * dropped only when all its counters are zero. A dropped page is never used again, because raising
+ * any of its counters from zero requires the bitmap's lock.
  */
 final class ChunkCounterPage {
   static final int CHUNKS = 2048;
@@ -32,7 +42,9 @@ final class ChunkCounterPage {
   private final short[] words = new short[CHUNKS];
 
   /**
-   * Whether the periodic sweep that clears idle bits must scan this page. The scan is needed if the page may contain an idle chunk. A chunk is idle if its count is 1 or 2 and its counter has no flag set.
+   * Whether the periodic sweep that clears idle bits must scan this page. The scan is needed if the
+   * page may contain an idle chunk. A chunk is idle if its count is 1 or 2 and its counter has no
+   * flag set.
    */
   private volatile boolean pending;
 

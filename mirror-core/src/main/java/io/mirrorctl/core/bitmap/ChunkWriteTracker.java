@@ -8,15 +8,23 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A tracker that counts the writes in flight in each chunk, and makes each write wait until its bits are durable.
+ * A tracker that counts the writes in flight in each chunk, and makes each write wait until its
+ * bits are durable.
  *
- * <p>A write whose bits are already durable takes no lock. Two rules prevent a lock-free write from racing with the sweep that clears idle bits.
+ * <p>A write whose bits are already durable takes no lock. Two rules prevent a lock-free write from
+ * racing with the sweep that clears idle bits.
  *
- * <p>First, a write must hold the lock to increment a chunk's counter from zero. A write that finds the counter at zero also sets the chunk's bit again under the lock. A write that finds a nonzero counter increments it with compare-and-set, which prevents the sweep from clearing the bit.
+ * <p>First, a write must hold the lock to increment a chunk's counter from zero. A write that finds
+ * the counter at zero also sets the chunk's bit again under the lock. A write that finds a nonzero
+ * counter increments it with compare-and-set, which prevents the sweep from clearing the bit.
  *
- * <p>Second, a bit counts as durably set (stable) until its bitmap page is encoded with the bit cleared. A page is encoded with a cleared bit only under the lock, and only if the chunk's counter is zero. Once a write has incremented a chunk's counter, the chunk's bit therefore cannot go from stable to unstable.
+ * <p>Second, a bit counts as durably set (stable) until its bitmap page is encoded with the bit
+ * cleared. A page is encoded with a cleared bit only under the lock, and only if the chunk's
+ * counter is zero. Once a write has incremented a chunk's counter, the chunk's bit therefore cannot
+ * go from stable to unstable.
  *
- * <p>A writer waits if a counter is at its maximum. Each write increments its counters in ascending chunk order, so waiting writers cannot deadlock.
+ * <p>A writer waits if a counter is at its maximum. Each write increments its counters in ascending
+ * chunk order, so waiting writers cannot deadlock.
  */
 final class ChunkWriteTracker {
   private final ReentrantLock lock;
@@ -44,7 +52,9 @@ final class ChunkWriteTracker {
   }
 
   /**
-   * Counts a write like {@link #start(long, long)}. The caller decides whether this write is used to predict sequential writes.
+   * Counts a write like {@link #start(long, long)}. The caller decides whether this write is used
+   * to predict sequential writes.
+   *
    * @param leads whether the write may extend a run of sequential writes
    */
   void start(long first, long last, boolean leads) throws IOException {

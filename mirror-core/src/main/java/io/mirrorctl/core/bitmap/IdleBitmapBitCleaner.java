@@ -8,11 +8,21 @@ import java.util.concurrent.locks.ReentrantLock;
 /**
  * The periodic sweep that clears the bits of chunks that have been idle for a while.
  *
- * <p>When a chunk becomes idle, its counter is 2. One pass of the sweep lowers the counter to 1, and a later pass lowers it to 0 and clears the bit. Nothing but the sweep lowers a counter to 1. A counter that is 1 both before and after a flush therefore proves that the chunk was neither written nor copied in between. The flush has made the data of every unchanged chunk durable on all members. A counter can also rise to 1 during the flush, if the chunk's bit is set {@linkplain SequentialWritePredictor ahead of a predicted write}. A bit that was set only for a predicted write is also safe to clear, because the chunk has not been written since the bit was set.
+ * <p>When a chunk becomes idle, its counter is 2. One pass of the sweep lowers the counter to 1,
+ * and a later pass lowers it to 0 and clears the bit. Nothing but the sweep lowers a counter to 1.
+ * A counter that is 1 both before and after a flush therefore proves that the chunk was neither
+ * written nor copied in between. The flush has made the data of every unchanged chunk durable on
+ * all members. A counter can also rise to 1 during the flush, if the chunk's bit is set {@linkplain
+ * SequentialWritePredictor ahead of a predicted write}. A bit that was set only for a predicted
+ * write is also safe to clear, because the chunk has not been written since the bit was set.
  *
- * <p>If a write has ended since the previous pass, the sweep writes a new trace ({@link io.mirrorctl.core.format.RollbackDetectionCounter}) to the members. The sweep also writes a new trace (the counter that detects a rollback) before it clears bits. A rollback of a disk can therefore go undetected only if the disk lacks nothing but the data written since the last pass.
+ * <p>If a write has ended since the previous pass, the sweep writes a new trace ({@link
+ * io.mirrorctl.core.format.RollbackDetectionCounter}) to the members. The sweep also writes a new
+ * trace (the counter that detects a rollback) before it clears bits. A rollback of a disk can
+ * therefore go undetected only if the disk lacks nothing but the data written since the last pass.
  *
- * <p>Threading: the caller ensures that one pass runs at a time. A pass holds the bitmap's lock for one page of counters at a time.
+ * <p>Threading: the caller ensures that one pass runs at a time. A pass holds the bitmap's lock for
+ * one page of counters at a time.
  */
 final class IdleBitmapBitCleaner {
   private final ReentrantLock lock;
@@ -55,7 +65,8 @@ final class IdleBitmapBitCleaner {
   }
 
   /**
-   * Resets the counters of all idle chunks to zero, if bits may currently be cleared. This method then waits until all bitmap page writes have completed.
+   * Resets the counters of all idle chunks to zero, if bits may currently be cleared. This method
+   * then waits until all bitmap page writes have completed.
    */
   void passToTheEnd() throws IOException {
     step(OptionalLong.empty());

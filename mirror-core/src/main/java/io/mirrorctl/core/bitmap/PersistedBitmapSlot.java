@@ -30,7 +30,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   private final BitSet cleared = new BitSet();
 
   /**
-   * The number of times that the slot was copied to a new member. When a page is encoded, the current count is saved in {@link #encodedAfter}.
+   * The number of times that the slot was copied to a new member. When a page is encoded, the
+   * current count is saved in {@link #encodedAfter}.
    */
   private int copies;
 
@@ -59,7 +60,9 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   private long minTraceNumber;
 
   /**
-   * Whether the slot has been idle for a while. In an idle slot, the rollback detection counter (trace) does not advance. Even an old snapshot of a member may therefore contain the newest counter value.
+   * Whether the slot has been idle for a while. In an idle slot, the rollback detection counter
+   * (trace) does not advance. Even an old snapshot of a member may therefore contain the newest
+   * counter value.
    */
   private volatile boolean idle;
 
@@ -87,8 +90,11 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Starts writing traces (counters that detect a rollback). Counting continues from the value that was found on the members.
-   * @param atLeast the sequence number of the next trace, unless {@code found} requires a higher number
+   * Starts writing traces (counters that detect a rollback). Counting continues from the value that
+   * was found on the members.
+   *
+   * @param atLeast the sequence number of the next trace, unless {@code found} requires a higher
+   *     number
    */
   void continueTracesFrom(RollbackDetectionCounter found, long atLeast) {
     trace = found;
@@ -119,7 +125,9 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Marks the slot as idle because no data has been written since the last update of the trace (the rollback detection counter). The next data write must wait until a new value of the trace counter is durable.
+   * Marks the slot as idle because no data has been written since the last update of the trace (the
+   * rollback detection counter). The next data write must wait until a new value of the trace
+   * counter is durable.
    */
   void markIdle() {
     idle = isTraced();
@@ -141,7 +149,9 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Writes two new traces (counters that detect a rollback) to all members, one after the other. This method returns when both traces are durable. A crash can make a member lose at most one trace. A member that lacks both traces is therefore out of date.
+   * Writes two new traces (counters that detect a rollback) to all members, one after the other.
+   * This method returns when both traces are durable. A crash can make a member lose at most one
+   * trace. A member that lacks both traces is therefore out of date.
    */
   void writeTraces() throws IOException {
     if (isTraced()) {
@@ -159,7 +169,10 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Sets the {@code cleared} field of the next trace to the sequence number of the durable trace. A trace is a counter that reveals whether a member was rolled back. If a member's trace has reached the {@code cleared} number, the member has the data of every chunk whose bit was cleared.
+   * Sets the {@code cleared} field of the next trace to the sequence number of the durable trace. A
+   * trace is a counter that reveals whether a member was rolled back. If a member's trace has
+   * reached the {@code cleared} number, the member has the data of every chunk whose bit was
+   * cleared.
    */
   void clearsBehindTrace() {
     trace = new RollbackDetectionCounter(trace.number(), trace.before(), durableTrace.number());
@@ -172,7 +185,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Sets a chunk's bit and schedules a write of the page that contains the bit. No write is scheduled if the bit is already set on disk (see {@link BitmapSlotBits}).
+   * Sets a chunk's bit and schedules a write of the page that contains the bit. No write is
+   * scheduled if the bit is already set on disk (see {@link BitmapSlotBits}).
    */
   void set(long chunk) {
     bits.set(chunk);
@@ -194,7 +208,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Clears a chunk's bit in memory. The cleared bit is written to the members by {@link #writeCleared}, or sooner if its page is written for another reason.
+   * Clears a chunk's bit in memory. The cleared bit is written to the members by {@link
+   * #writeCleared}, or sooner if its page is written for another reason.
    */
   void clear(long chunk) {
     bits.clear(chunk);
@@ -271,7 +286,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Returns whether bits may be cleared at the given event count. The result is based on the durable state of all members: the bitmap header and the rollback-detection counter (trace).
+   * Returns whether bits may be cleared at the given event count. The result is based on the
+   * durable state of all members: the bitmap header and the rollback-detection counter (trace).
    */
   boolean isClearedAtLeast(long events) {
     return durableHeader != null

@@ -6,7 +6,10 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A scheduler that decides when a bitmap slot writes a trace (the counter that detects a rollback) to the members. A trace is written on every sweep of the bitmap. A trace is also written when a client flushes, if the cost is low. In both cases, a trace is written only if data has been written since the previous trace.
+ * A scheduler that decides when a bitmap slot writes a trace (the counter that detects a rollback)
+ * to the members. A trace is written on every sweep of the bitmap. A trace is also written when a
+ * client flushes, if the cost is low. In both cases, a trace is written only if data has been
+ * written since the previous trace.
  *
  * <p>Threading: thread-safe.
  */
@@ -23,7 +26,8 @@ final class RollbackCounterScheduler {
   private final AtomicBoolean flushing = new AtomicBoolean();
 
   /**
-   * Whether a data write has completed since the last trace update started. The trace is the counter that detects a rollback.
+   * Whether a data write has completed since the last trace update started. The trace is the
+   * counter that detects a rollback.
    */
   private volatile boolean writtenSinceTrace;
 
@@ -48,7 +52,8 @@ final class RollbackCounterScheduler {
   }
 
   /**
-   * Returns whether a data write has completed since the last trace update started. The trace is the counter that detects a rollback.
+   * Returns whether a data write has completed since the last trace update started. The trace is
+   * the counter that detects a rollback.
    */
   boolean isDue() {
     return writtenSinceTrace;

@@ -3,11 +3,19 @@ package io.mirrorctl.core.bitmap;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A predictor that sets the bitmap bits of the chunks that will probably be written next. A sequential writer therefore does not wait at each new chunk.
+ * A predictor that sets the bitmap bits of the chunks that will probably be written next. A
+ * sequential writer therefore does not wait at each new chunk.
  *
- * <p>A run is a series of consecutive chunks that were all written since the bitmap was last swept for idle bits. The predictor expects a run to continue. For a run of N chunks, the predictor sets the bits of the next N chunks, up to 64 MiB. Prediction therefore causes only limited extra resync after a crash: at most as much data as clients had recently written.
+ * <p>A run is a series of consecutive chunks that were all written since the bitmap was last swept
+ * for idle bits. The predictor expects a run to continue. For a run of N chunks, the predictor sets
+ * the bits of the next N chunks, up to 64 MiB. Prediction therefore causes only limited extra
+ * resync after a crash: at most as much data as clients had recently written.
  *
- * <p>When the predictor sets a chunk's bit, the chunk's counter is 1 until the chunk is written. A chunk that was written since the last sweep never has a counter of 1. A chunk therefore does not count toward a run merely because the predictor set its bit. The first write to a predicted chunk shows how far the sequential writer has advanced. If a predicted chunk is not written, the next sweep may clear its bit.
+ * <p>When the predictor sets a chunk's bit, the chunk's counter is 1 until the chunk is written. A
+ * chunk that was written since the last sweep never has a counter of 1. A chunk therefore does not
+ * count toward a run merely because the predictor set its bit. The first write to a predicted chunk
+ * shows how far the sequential writer has advanced. If a predicted chunk is not written, the next
+ * sweep may clear its bit.
  *
  * <p>Threading: thread-safe.
  */
@@ -87,7 +95,8 @@ final class SequentialWritePredictor {
   }
 
   /**
-   * Counts the consecutive, recently written chunks that precede the given chunk. The count is capped at {@code maxChunks}.
+   * Counts the consecutive, recently written chunks that precede the given chunk. The count is
+   * capped at {@code maxChunks}.
    */
   private int run(long first) {
     int run = 0;

@@ -108,15 +108,22 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Merges bits that were read from a member into this bitmap. The bits may come from this node's slot or from another slot. Each merged bit is set, and its chunk is marked as needing a copy. The bits are durable only after {@link #rewriteAll}, which must be called before any chunk is copied.
-   * @param bits the bits in the format of {@link BitmapSlotImage#bits}, with the same geometry; the buffer's position is not changed, and bits past the last chunk are ignored
+   * Merges bits that were read from a member into this bitmap. The bits may come from this node's
+   * slot or from another slot. Each merged bit is set, and its chunk is marked as needing a copy.
+   * The bits are durable only after {@link #rewriteAll}, which must be called before any chunk is
+   * copied.
+   *
+   * @param bits the bits in the format of {@link BitmapSlotImage#bits}, with the same geometry; the
+   *     buffer's position is not changed, and bits past the last chunk are ignored
    */
   public void load(ByteBuffer bits) {
     load(geometry, bits);
   }
 
   /**
-   * Merges the given bits into this bitmap, even if they predate a recent resize of the bitmap. In other respects, this method works like {@link #load(ByteBuffer)}. Bits past the current end of the bitmap are ignored.
+   * Merges the given bits into this bitmap, even if they predate a recent resize of the bitmap. In
+   * other respects, this method works like {@link #load(ByteBuffer)}. Bits past the current end of
+   * the bitmap are ignored.
    */
   public void load(BitmapGeometry of, ByteBuffer bits) {
     load(of, bits, false);
@@ -241,7 +248,9 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Records that a flush has made all writes of a client durable. This method occasionally writes a trace ({@code RollbackDetectionCounter}) to the members. The trace reveals a member that has been rolled back to an older state.
+   * Records that a flush has made all writes of a client durable. This method occasionally writes a
+   * trace ({@code RollbackDetectionCounter}) to the members. The trace reveals a member that has
+   * been rolled back to an older state.
    */
   public void flushed() {
     traceScheduler.flushed();
@@ -328,7 +337,10 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Records the end of a chunk's copy. If the copy failed, the chunk must be copied again. The chunk must also be copied again if {@link #endWrite}, {@link #markNeeded} or {@link #markDirtyNeeded} marked it during the copy. Does nothing for a chunk that is not being copied.
+   * Records the end of a chunk's copy. If the copy failed, the chunk must be copied again. The
+   * chunk must also be copied again if {@link #endWrite}, {@link #markNeeded} or {@link
+   * #markDirtyNeeded} marked it during the copy. Does nothing for a chunk that is not being copied.
+   *
    * @param copied true if all members that currently receive writes hold the same data
    */
   public void endSync(long chunk, boolean copied) {
@@ -405,7 +417,11 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Runs one pass that clears the bits of idle chunks. Call this method every daemon_sleep seconds. A chunk's bit is cleared by the second pass after the chunk was last written or copied. If the array is not in sync when a bit is due to be cleared, a later pass clears the bit. A pass clears bits only after all members have been flushed. Before bits are cleared, events_cleared in the durable header must also equal the superblock's event count.
+   * Runs one pass that clears the bits of idle chunks. Call this method every daemon_sleep seconds.
+   * A chunk's bit is cleared by the second pass after the chunk was last written or copied. If the
+   * array is not in sync when a bit is due to be cleared, a later pass clears the bit. A pass
+   * clears bits only after all members have been flushed. Before bits are cleared, events_cleared
+   * in the durable header must also equal the superblock's event count.
    */
   public void sweep() throws IOException {
     sweepWith(IdleBitmapBitCleaner::pass);
@@ -505,7 +521,9 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Fills the buffer, from 0 to its limit, with the current image of page 0. The caller may write the image to a member at any time, but the image must arrive before any later page write. Bits do not count as durable just because this image was written.
+   * Fills the buffer, from 0 to its limit, with the current image of page 0. The caller may write
+   * the image to a member at any time, but the image must arrive before any later page write. Bits
+   * do not count as durable just because this image was written.
    */
   public void copyFirstPage(ByteBuffer into) {
     update(() -> slot.copyPage(0, into));
@@ -518,7 +536,13 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Changes the size of the bitmap. The chunk size must not change. Each chunk that overlaps the added range is marked for resync. No chunks are marked if the added range is known to be identical on all members. Returns when all pages are durable; the header that records the new size is written last. If writing fails, the new size remains in effect in memory. After a failure, the caller may repeat the call or restore the old size with another call. No chunk may be copied during the call.
+   * Changes the size of the bitmap. The chunk size must not change. Each chunk that overlaps the
+   * added range is marked for resync. No chunks are marked if the added range is known to be
+   * identical on all members. Returns when all pages are durable; the header that records the new
+   * size is written last. If writing fails, the new size remains in effect in memory. After a
+   * failure, the caller may repeat the call or restore the old size with another call. No chunk may
+   * be copied during the call.
+   *
    * @param equal whether the new range is identical on all members
    * @throws IllegalStateException if a write is in flight in a chunk that would be removed
    */
@@ -544,7 +568,10 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Adopts the new size after another node has resized the array. The size changes in memory only. This method marks no chunks for resync, because the resizing node is responsible for the new range. Nothing is written or copied during the call. Before I/O resumes, the caller must write the pages to the members with {@link #copyTo}.
+   * Adopts the new size after another node has resized the array. The size changes in memory only.
+   * This method marks no chunks for resync, because the resizing node is responsible for the new
+   * range. Nothing is written or copied during the call. Before I/O resumes, the caller must write
+   * the pages to the members with {@link #copyTo}.
    */
   public void follow(BitmapGeometry resized) {
     checkArgument(
@@ -595,7 +622,9 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Returns the newest trace (the counter that detects a rollback) that has reached all members. Each member stores the trace at the end of the bitmap slot's last page. Returns {@link RollbackDetectionCounter#NONE} if this bitmap has not written a trace yet or never writes one.
+   * Returns the newest trace (the counter that detects a rollback) that has reached all members.
+   * Each member stores the trace at the end of the bitmap slot's last page. Returns {@link
+   * RollbackDetectionCounter#NONE} if this bitmap has not written a trace yet or never writes one.
    */
   public RollbackDetectionCounter trace() {
     return slot.ownTrace();
@@ -613,6 +642,7 @@ public final class WriteIntentBitmap {
 
   /**
    * The status of the bitmap pages that are being written to the members.
+   *
    * @param waiting the number of writes and threads that are waiting for the pages
    * @param millis the time since the first of the pages was submitted
    */

@@ -10,7 +10,10 @@ import java.util.Optional;
 import java.util.function.BooleanSupplier;
 
 /**
- * A batch of disk requests that are submitted to the kernel with a single io_submit. A frozen file system can block some requests. The batch submits the requests that may block last, with one call per file system. If one file system blocks the caller, another thread {@linkplain #moveRest submits} the requests for the remaining file systems.
+ * A batch of disk requests that are submitted to the kernel with a single io_submit. A frozen file
+ * system can block some requests. The batch submits the requests that may block last, with one call
+ * per file system. If one file system blocks the caller, another thread {@linkplain #moveRest
+ * submits} the requests for the remaining file systems.
  */
 final class AioBatch implements Batch {
   static final int RWF_DSYNC = 0x2;
@@ -59,7 +62,8 @@ final class AioBatch implements Batch {
   private int count;
 
   /**
-   * Whether the requests may block on different file systems or disks. If a batch spans several file systems, one blocked file system can delay the requests to the others.
+   * Whether the requests may block on different file systems or disks. If a batch spans several
+   * file systems, one blocked file system can delay the requests to the others.
    */
   private boolean severalBlockers;
 
@@ -91,7 +95,8 @@ final class AioBatch implements Batch {
   private int pause;
 
   /**
-   * The AIO context whose completions the submitting thread delivers itself, a few at a time. The field is null if the submitting thread has no context to deliver from.
+   * The AIO context whose completions the submitting thread delivers itself, a few at a time. The
+   * field is null if the submitting thread has no context to deliver from.
    */
   private AioContext kept;
 
@@ -347,7 +352,12 @@ final class AioBatch implements Batch {
   }
 
   /**
-   * A policy that determines whether submitting a request to a file or disk may block the submitting thread. With RWF_NOWAIT, the kernel rejects a request instead of blocking. RWF_NOWAIT is not used for writes to files, because the kernel rejects those writes too often. Some drivers, such as the device mapper's thin and encrypted volumes, do not support RWF_NOWAIT. If a disk reports that it does not support RWF_NOWAIT, the policy remembers that result.
+   * A policy that determines whether submitting a request to a file or disk may block the
+   * submitting thread. With RWF_NOWAIT, the kernel rejects a request instead of blocking.
+   * RWF_NOWAIT is not used for writes to files, because the kernel rejects those writes too often.
+   * Some drivers, such as the device mapper's thin and encrypted volumes, do not support
+   * RWF_NOWAIT. If a disk reports that it does not support RWF_NOWAIT, the policy remembers that
+   * result.
    *
    * <p>Threading: thread-safe.
    */

@@ -10,9 +10,12 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * The engine that submits direct I/O to the kernel in batches, using Linux AIO. One engine thread normally delivers the completions. A submitting thread may instead wait for its own completions and deliver them; see {@linkplain Batch#submitAndDeliver submitAndDeliver}.
+ * The engine that submits direct I/O to the kernel in batches, using Linux AIO. One engine thread
+ * normally delivers the completions. A submitting thread may instead wait for its own completions
+ * and deliver them; see {@linkplain Batch#submitAndDeliver submitAndDeliver}.
  *
- * <p>A killed process does not disappear until the kernel has completed the submitted requests. A killed process therefore keeps its file locks until all of its writes have completed.
+ * <p>A killed process does not disappear until the kernel has completed the submitted requests. A
+ * killed process therefore keeps its file locks until all of its writes have completed.
  *
  * <p>Threading: thread-safe.
  */
@@ -54,7 +57,8 @@ public final class AioEngine implements Closeable {
   private final AioRequestTable places;
 
   /**
-   * The batches that are currently being submitted and whose submission could block on any one of several files.
+   * The batches that are currently being submitted and whose submission could block on any one of
+   * several files.
    */
   private final Set<AioBatch> submitting = ConcurrentHashMap.newKeySet();
 
@@ -119,7 +123,9 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Returns an empty batch that also accepts writes to files. The batch's {@link Batch#submit} method may block for as long as a file system is frozen. While a submit is blocked, requests to other disks still start if {@link #assistBlockedThreads} is called periodically.
+   * Returns an empty batch that also accepts writes to files. The batch's {@link Batch#submit}
+   * method may block for as long as a file system is frozen. While a submit is blocked, requests to
+   * other disks still start if {@link #assistBlockedThreads} is called periodically.
    */
   public Batch batchThatMayWait() {
     return new AioBatch(this, true);
@@ -139,7 +145,9 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Takes over the work of threads that are blocked on a disk. A thread counts as blocked if it has been waiting for the same disk since the previous call of this method. Another thread submits the blocked thread's remaining requests and delivers the completions.
+   * Takes over the work of threads that are blocked on a disk. A thread counts as blocked if it has
+   * been waiting for the same disk since the previous call of this method. Another thread submits
+   * the blocked thread's remaining requests and delivers the completions.
    */
   public void assistBlockedThreads() {
     for (AioBatch held : submitting) {
@@ -154,9 +162,7 @@ public final class AioEngine implements Closeable {
               });
         } catch (RejectedExecutionException | OutOfMemoryError noThread) {
           LOG.log(
-              Level.WARNING,
-              "no thread is available to run the queued disk requests",
-              noThread);
+              Level.WARNING, "no thread is available to run the queued disk requests", noThread);
         }
       }
     }
@@ -203,7 +209,9 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Returns the calling thread's own batch. The caller must leave the batch empty after use. A virtual thread lives for only one task, so it gets a batch that cannot submit file I/O.
+   * Returns the calling thread's own batch. The caller must leave the batch empty after use. A
+   * virtual thread lives for only one task, so it gets a batch that cannot submit file I/O.
+   *
    * @return the batch, or empty if this host does not allow Linux AIO
    */
   public static Optional<Batch> ofThread() {
@@ -344,13 +352,19 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * A policy that decides how many I/O completions to collect in each wait. A mirrored write produces two completions at about the same time. If many requests are in flight, delivering several completions together costs no more than delivering one. Waiting for several completions can take a long time if one of the disks is slow. If a wait for several completions times out, the policy temporarily delivers completions one by one. Each further timeout lengthens the period of one-by-one delivery.
+   * A policy that decides how many I/O completions to collect in each wait. A mirrored write
+   * produces two completions at about the same time. If many requests are in flight, delivering
+   * several completions together costs no more than delivering one. Waiting for several completions
+   * can take a long time if one of the disks is slow. If a wait for several completions times out,
+   * the policy temporarily delivers completions one by one. Each further timeout lengthens the
+   * period of one-by-one delivery.
    *
    * <p>Threading: confined to one thread.
    */
   static final class CompletionCoalescer {
     /**
-     * The maximum number of consecutive waits in which completions are delivered individually. The coalescer backs off to individual delivery when a wait for several completions times out.
+     * The maximum number of consecutive waits in which completions are delivered individually. The
+     * coalescer backs off to individual delivery when a wait for several completions times out.
      */
     private static final int MAX_SKIPPED_WAITS = 1023;
 

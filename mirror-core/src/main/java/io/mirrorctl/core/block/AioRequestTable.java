@@ -8,9 +8,12 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReferenceArray;
 
 /**
- * A table of numbered slots for the AIO requests that the kernel is processing. Each slot keeps its request's buffer from being freed. The kernel identifies a completed request only by its slot number.
+ * A table of numbered slots for the AIO requests that the kernel is processing. Each slot keeps its
+ * request's buffer from being freed. The kernel identifies a completed request only by its slot
+ * number.
  *
- * <p>Threading: thread-safe. The table is lock-free because it is used twice for every request, to acquire and to release a slot.
+ * <p>Threading: thread-safe. The table is lock-free because it is used twice for every request, to
+ * acquire and to release a slot.
  */
 final class AioRequestTable {
   private static final int NONE = -1;
@@ -25,7 +28,9 @@ final class AioRequestTable {
   private final AtomicIntegerArray next;
 
   /**
-   * The first free slot in the low 32 bits, and a version counter in the high 32 bits. The version counter prevents the ABA problem: while one thread reads the first slot's successor, another thread may take and release that slot.
+   * The first free slot in the low 32 bits, and a version counter in the high 32 bits. The version
+   * counter prevents the ABA problem: while one thread reads the first slot's successor, another
+   * thread may take and release that slot.
    */
   private final AtomicLong first = new AtomicLong(NONE & 0xffffffffL);
 

@@ -22,7 +22,10 @@ public interface Batch {
   boolean hasRoom();
 
   /**
-   * Registers an action that runs at the next call to {@link #submit}. Devices use this method if they keep their own queue of started transfers. The action runs only once, even if it is registered several times.
+   * Registers an action that runs at the next call to {@link #submit}. Devices use this method if
+   * they keep their own queue of started transfers. The action runs only once, even if it is
+   * registered several times.
+   *
    * @param begin the action, which must neither block nor throw
    */
   void onSubmit(Runnable begin);

@@ -8,15 +8,24 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * A fixed-size device that is read and written in blocks: either a member disk, or a whole array as its clients see it.
+ * A fixed-size device that is read and written in blocks: either a member disk, or a whole array as
+ * its clients see it.
  *
- * <p>Units: offsets and lengths are in bytes. A request must be within the device and aligned to {@link BlockSizes#minimum()}. An out-of-range or misaligned request fails with a {@link DeviceException} of kind {@link IoFailure#INVALID} and leaves the device unchanged.
+ * <p>Units: offsets and lengths are in bytes. A request must be within the device and aligned to
+ * {@link BlockSizes#minimum()}. An out-of-range or misaligned request fails with a {@link
+ * DeviceException} of kind {@link IoFailure#INVALID} and leaves the device unchanged.
  *
- * <p>Threading: any number of threads may call any method concurrently. Calls block. If a thread is interrupted before its request is submitted, the call throws {@link java.io.InterruptedIOException} and writes nothing. Once submitted, a request runs to completion regardless of the interrupt status.
+ * <p>Threading: any number of threads may call any method concurrently. Calls block. If a thread is
+ * interrupted before its request is submitted, the call throws {@link
+ * java.io.InterruptedIOException} and writes nothing. Once submitted, a request runs to completion
+ * regardless of the interrupt status.
  *
- * <p>Ordering: concurrent requests may take effect in any order. Written data is readable as soon as the write returns. Written data survives a power failure once a subsequent {@link #flush} has completed. A write with {@link WriteOption#DURABLE} is durable as soon as it returns.
+ * <p>Ordering: concurrent requests may take effect in any order. Written data is readable as soon
+ * as the write returns. Written data survives a power failure once a subsequent {@link #flush} has
+ * completed. A write with {@link WriteOption#DURABLE} is durable as soon as it returns.
  *
- * <p>Failure: {@link DeviceException} reports the kind of error. After a failed flush, the caller must assume that any write since the last successful flush may not be durable.
+ * <p>Failure: {@link DeviceException} reports the kind of error. After a failed flush, the caller
+ * must assume that any write since the last successful flush may not be durable.
  */
 public interface BlockDevice extends Closeable {
 
@@ -126,9 +135,7 @@ public interface BlockDevice extends Closeable {
     return 0;
   }
 
-  /**
-   * Returns the ranges in which this node's I/O must wait for other nodes.
-   */
+  /** Returns the ranges in which this node's I/O must wait for other nodes. */
   default SharedRanges ranges() {
     return SharedRanges.NONE;
   }
@@ -171,8 +178,11 @@ public interface BlockDevice extends Closeable {
   }
 
   /**
-   * Checks whether the device's path still leads to the storage that is open. The check may wait for a file system or a server, but transfers no data. Wrappers need not pass the call on.
-   * @return sentences that explain why a restart would not find the storage, or empty if no reason is known
+   * Checks whether the device's path still leads to the storage that is open. The check may wait
+   * for a file system or a server, but transfers no data. Wrappers need not pass the call on.
+   *
+   * @return sentences that explain why a restart would not find the storage, or empty if no reason
+   *     is known
    * @throws IOException if the check itself fails
    */
   default Optional<String> checkPath() throws IOException {

@@ -12,7 +12,13 @@ import java.util.Set;
 import java.util.function.BooleanSupplier;
 
 /**
- * The discard and zeroing operations of a block device. To punch a hole, this class zeroes the range with a device command that may unmap the range. Punching a hole fails if the device has no command that zeroes and unmaps. Plain zeroing keeps the range mapped. If the device has no zeroing command, the kernel performs plain zeroing by writing zeroes. A node that holds a lease zeroes a range in steps, and checks the lease before each step. A discard request is executed by punching a hole, because the device's own discard command leaves the contents of the range undefined.
+ * The discard and zeroing operations of a block device. To punch a hole, this class zeroes the
+ * range with a device command that may unmap the range. Punching a hole fails if the device has no
+ * command that zeroes and unmaps. Plain zeroing keeps the range mapped. If the device has no
+ * zeroing command, the kernel performs plain zeroing by writing zeroes. A node that holds a lease
+ * zeroes a range in steps, and checks the lease before each step. A discard request is executed by
+ * punching a hole, because the device's own discard command leaves the contents of the range
+ * undefined.
  */
 final class BlockDeviceDiscardAndZeroing implements ThinProvisioningOperations {
   private static final int PUNCH = FALLOC_PUNCH_HOLE | FALLOC_KEEP_SIZE;
@@ -24,7 +30,8 @@ final class BlockDeviceDiscardAndZeroing implements ThinProvisioningOperations {
   }
 
   /**
-   * Returns the discard and zeroing operations for a block device. The operations use trim on devices where only trimming deallocates storage.
+   * Returns the discard and zeroing operations for a block device. The operations use trim on
+   * devices where only trimming deallocates storage.
    */
   static ThinProvisioningOperations of(FileStatus device, DeviceAccess access, DiskCalls calls) {
     DiskDiscardCapabilities queue = DiskDiscardCapabilities.of(device);
@@ -37,7 +44,10 @@ final class BlockDeviceDiscardAndZeroing implements ThinProvisioningOperations {
   }
 
   /**
-   * Selects the discard and zeroing operations for a device's request queue. Zeroing by trimming needs many system calls: it trims the range and then overwrites any data that is not zero. A node that stalls between two system calls could later overwrite newer data from other nodes. Zeroing by trimming is therefore used only with exclusive access to the disk.
+   * Selects the discard and zeroing operations for a device's request queue. Zeroing by trimming
+   * needs many system calls: it trims the range and then overwrites any data that is not zero. A
+   * node that stalls between two system calls could later overwrite newer data from other nodes.
+   * Zeroing by trimming is therefore used only with exclusive access to the disk.
    */
   static ThinProvisioningOperations of(
       DiskDiscardCapabilities queue, DeviceAccess access, BooleanSupplier readsZeroes) {

@@ -4,9 +4,15 @@ import java.io.IOException;
 import java.util.function.BooleanSupplier;
 
 /**
- * A check of whether a client is still waiting for the requests that it sent on one connection. Overlapping requests can delay a request. While a request is delayed, the client may abandon the connection, resend the request through another connection, and then send newer requests.
+ * A check of whether a client is still waiting for the requests that it sent on one connection.
+ * Overlapping requests can delay a request. While a request is delayed, the client may abandon the
+ * connection, resend the request through another connection, and then send newer requests.
  *
- * <p>When a thread executes a client's write with {@link #run}, the write first locks its range. The array checks the lease after all other waits, just before the write starts. After the lease check, newer writes wait until the checked write has completed. A long range of zeroes is written in pieces, with a lease check for each piece. For asynchronous transfers, {@link Transfer#mayBegin} checks the lease.
+ * <p>When a thread executes a client's write with {@link #run}, the write first locks its range.
+ * The array checks the lease after all other waits, just before the write starts. After the lease
+ * check, newer writes wait until the checked write has completed. A long range of zeroes is written
+ * in pieces, with a lease check for each piece. For asynchronous transfers, {@link
+ * Transfer#mayBegin} checks the lease.
  */
 public final class ClientLivenessLease {
   private static final ScopedValue<ClientLivenessLease> CURRENT = ScopedValue.newInstance();

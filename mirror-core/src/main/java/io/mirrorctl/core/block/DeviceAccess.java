@@ -3,11 +3,19 @@ package io.mirrorctl.core.block;
 import static com.google.common.base.Preconditions.checkArgument;
 
 /**
- * The mode in which a file or block device is opened, which determines who else may use it at the same time.
+ * The mode in which a file or block device is opened, which determines who else may use it at the
+ * same time.
  *
- * <p>Opening a device for writing places a lock on it, called a claim. All programs on the host that use this class see the claim, regardless of their process or the path that they open. On network file systems with locking, a claim is also visible on other hosts. A claim ends when the device is closed or its process dies. Closing another descriptor of the same file does not end the claim. A block device is claimed through its device file. One device can have several device files, for example if a container has its own {@code /dev}. Only an exclusive claim covers all device files of a device.
+ * <p>Opening a device for writing places a lock on it, called a claim. All programs on the host
+ * that use this class see the claim, regardless of their process or the path that they open. On
+ * network file systems with locking, a claim is also visible on other hosts. A claim ends when the
+ * device is closed or its process dies. Closing another descriptor of the same file does not end
+ * the claim. A block device is claimed through its device file. One device can have several device
+ * files, for example if a container has its own {@code /dev}. Only an exclusive claim covers all
+ * device files of a device.
  *
- * <p>This class also detects QEMU programs that are writing to an image. QEMU, in turn, sees a claimed file as being in use.
+ * <p>This class also detects QEMU programs that are writing to an image. QEMU, in turn, sees a
+ * claimed file as being in use.
  */
 public sealed interface DeviceAccess {
 

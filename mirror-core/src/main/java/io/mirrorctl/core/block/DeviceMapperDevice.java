@@ -14,7 +14,8 @@ import java.util.Optional;
 /**
  * A device-mapper device, such as an LVM volume, identified by its major and minor numbers.
  *
- * <p>The device's table is queried with DM_TABLE_STATUS ({@code linux/dm-ioctl.h}), which requires root.
+ * <p>The device's table is queried with DM_TABLE_STATUS ({@code linux/dm-ioctl.h}), which requires
+ * root.
  */
 record DeviceMapperDevice(int major, int minor) {
   private static final Path CONTROL = Path.of("/dev/mapper/control");
@@ -67,7 +68,8 @@ record DeviceMapperDevice(int major, int minor) {
   }
 
   /**
-   * Returns the targets in the device's table. The list is empty if the targets cannot be determined, or if the device is not a device-mapper device.
+   * Returns the targets in the device's table. The list is empty if the targets cannot be
+   * determined, or if the device is not a device-mapper device.
    */
   ImmutableList<Target> table() {
     int control = Libc.open(CONTROL, Libc.O_RDWR);

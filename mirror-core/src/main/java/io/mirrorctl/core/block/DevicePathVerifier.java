@@ -6,7 +6,9 @@ import java.nio.file.Path;
 import java.util.Optional;
 
 /**
- * A verifier for the path by which a file or block device was opened. An open file keeps working after being deleted, renamed or hidden by a mount. The path must be checked separately to find out whether the file could be reopened after a restart.
+ * A verifier for the path by which a file or block device was opened. An open file keeps working
+ * after being deleted, renamed or hidden by a mount. The path must be checked separately to find
+ * out whether the file could be reopened after a restart.
  *
  * <p>Threading: thread-safe. If the file system blocks, the check blocks too.
  */
@@ -24,7 +26,9 @@ final class DevicePathVerifier {
   private final boolean readOnly;
 
   /**
-   * Whether the access(2) system call reported the file as accessible when the file was opened. The value is false if the process needed a Linux capability to open the file, because access(2) ignores capabilities.
+   * Whether the access(2) system call reported the file as accessible when the file was opened. The
+   * value is false if the process needed a Linux capability to open the file, because access(2)
+   * ignores capabilities.
    */
   private final boolean wasPermitted;
 

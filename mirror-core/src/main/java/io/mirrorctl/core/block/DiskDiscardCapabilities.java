@@ -11,10 +11,19 @@ import java.util.stream.Stream;
 /**
  * The zeroing and discard capabilities of a block device, as Linux reports them in {@code /sys}.
  *
- * <p>All disks of an array must return the same data after a trim. An array therefore offers trim only if every member can zero a range without physically writing zeroes ({@link DeviceFeature#DISCARD_ZEROES}). A device can zero ranges without writing if {@link #givesBack} is true. SATA SSDs and thin volumes may skip parts of a trimmed range. If one of these devices promises to return zeroes, {@link BlockDeviceDiscardAndZeroing} handles it with {@link DiscardBasedThinProvisioning}. The command {@code mirrorctl help trim} shows users the conditions for trim support.
+ * <p>All disks of an array must return the same data after a trim. An array therefore offers trim
+ * only if every member can zero a range without physically writing zeroes ({@link
+ * DeviceFeature#DISCARD_ZEROES}). A device can zero ranges without writing if {@link #givesBack} is
+ * true. SATA SSDs and thin volumes may skip parts of a trimmed range. If one of these devices
+ * promises to return zeroes, {@link BlockDeviceDiscardAndZeroing} handles it with {@link
+ * DiscardBasedThinProvisioning}. The command {@code mirrorctl help trim} shows users the conditions
+ * for trim support.
+ *
  * @param zeroes whether the device has a command to write zeroes
- * @param givesBack whether the zeroing command deallocates storage instead of writing all the zeroes
- * @param discards whether the device has a command to deallocate storage, regardless of what the range reads as afterwards
+ * @param givesBack whether the zeroing command deallocates storage instead of writing all the
+ *     zeroes
+ * @param discards whether the device has a command to deallocate storage, regardless of what the
+ *     range reads as afterwards
  * @param scsi whether the device is a SCSI or SATA disk, or a partition of such a disk
  */
 record DiskDiscardCapabilities(boolean zeroes, boolean givesBack, boolean discards, boolean scsi) {
@@ -48,7 +57,10 @@ record DiskDiscardCapabilities(boolean zeroes, boolean givesBack, boolean discar
   }
 
   /**
-   * Returns whether the disk's zeroing command deallocates storage. SCSI and NVMe disks can have two zeroing commands: one writes all the zeroes, and the other unmaps the range. The kernel reports which command it uses for zeroing. For NVMe disks, this information is available only in Linux 6.17 and later.
+   * Returns whether the disk's zeroing command deallocates storage. SCSI and NVMe disks can have
+   * two zeroing commands: one writes all the zeroes, and the other unmaps the range. The kernel
+   * reports which command it uses for zeroing. For NVMe disks, this information is available only
+   * in Linux 6.17 and later.
    */
   private static boolean unmapsByZeroes(Path disk) throws IOException {
     ImmutableList<Path> below = entries(disk.resolve("slaves"));

@@ -17,7 +17,8 @@ public interface FenceableDevice extends BlockDevice {
      */
     DONE,
     /**
-     * The device could not notify the storage of the fence. The device will notify the storage before sending its next request.
+     * The device could not notify the storage of the fence. The device will notify the storage
+     * before sending its next request.
      */
     BEFORE_USE,
     /** The storage cannot fence, because it cannot identify the node that sends a request. */
@@ -25,9 +26,15 @@ public interface FenceableDevice extends BlockDevice {
   }
 
   /**
-   * Fences nodes of the cluster for which this device was opened. The storage applies the fence before it executes any request that is submitted after this call. Once the fence is in effect, the storage accepts no more requests from the fenced nodes. This method blocks for at most a few seconds, and may be called repeatedly and by several nodes.
-   * @param victims a map from node number to incarnation; that incarnation and all earlier ones are fenced, but later ones are not
-   * @throws IOException if the fence is not yet in effect; the message gives the reason, and the call should be retried
+   * Fences nodes of the cluster for which this device was opened. The storage applies the fence
+   * before it executes any request that is submitted after this call. Once the fence is in effect,
+   * the storage accepts no more requests from the fenced nodes. This method blocks for at most a
+   * few seconds, and may be called repeatedly and by several nodes.
+   *
+   * @param victims a map from node number to incarnation; that incarnation and all earlier ones are
+   *     fenced, but later ones are not
+   * @throws IOException if the fence is not yet in effect; the message gives the reason, and the
+   *     call should be retried
    */
   Fence fence(Map<Integer, Long> victims) throws IOException;
 

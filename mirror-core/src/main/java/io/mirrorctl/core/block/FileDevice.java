@@ -23,15 +23,29 @@ import java.util.function.Supplier;
 /**
  * A regular file or block device on this host.
  *
- * <p>I/O is direct and bypasses the page cache, so that a node reads what other hosts have written. If the file system does not support direct I/O, the device uses the page cache; see {@link #direct}. With the page cache, one failed flush makes all later flushes fail, because the kernel drops the data that it could not write.
+ * <p>I/O is direct and bypasses the page cache, so that a node reads what other hosts have written.
+ * If the file system does not support direct I/O, the device uses the page cache; see {@link
+ * #direct}. With the page cache, one failed flush makes all later flushes fail, because the kernel
+ * drops the data that it could not write.
  *
- * <p>Buffers: suitably aligned direct buffers, including all buffers from {@link AlignedBuffers}, are used without copying. Other buffers are copied. A buffer's position is unchanged when a request fails.
+ * <p>Buffers: suitably aligned direct buffers, including all buffers from {@link AlignedBuffers},
+ * are used without copying. Other buffers are copied. A buffer's position is unchanged when a
+ * request fails.
  *
- * <p>Durability: on block devices, ext4, XFS and btrfs, a write with {@link WriteOption#DURABLE} uses RWF_DSYNC. Devices that support FUA execute an RWF_DSYNC write without a full flush. On other file systems, a durable write is followed by fdatasync. Durable zeroing and discards are followed by fdatasync.
+ * <p>Durability: on block devices, ext4, XFS and btrfs, a write with {@link WriteOption#DURABLE}
+ * uses RWF_DSYNC. Devices that support FUA execute an RWF_DSYNC write without a full flush. On
+ * other file systems, a durable write is followed by fdatasync. Durable zeroing and discards are
+ * followed by fdatasync.
  *
- * <p>Zeroing a range of a file punches a hole. With {@link WriteOption#KEEP_ALLOCATED}, the range is marked as unwritten instead. A block device uses its own zeroing command if it has one. If no faster method is available, explicit zeroes are written. A discard punches a hole in a file. On a block device, a discard zeroes the range in a way that deallocates storage. A discard does nothing if the storage supports neither method.
+ * <p>Zeroing a range of a file punches a hole. With {@link WriteOption#KEEP_ALLOCATED}, the range
+ * is marked as unwritten instead. A block device uses its own zeroing command if it has one. If no
+ * faster method is available, explicit zeroes are written. A discard punches a hole in a file. On a
+ * block device, a discard zeroes the range in a way that deallocates storage. A discard does
+ * nothing if the storage supports neither method.
  *
- * <p>Threading: calls block uninterruptibly in the kernel. Use platform threads, because a virtual thread would block its carrier. A thread that is interrupted before its request starts gets {@link InterruptedIOException} and stays interrupted. An interrupt never harms the device.
+ * <p>Threading: calls block uninterruptibly in the kernel. Use platform threads, because a virtual
+ * thread would block its carrier. A thread that is interrupted before its request starts gets
+ * {@link InterruptedIOException} and stays interrupted. An interrupt never harms the device.
  */
 public final class FileDevice implements KernelDisk {
   private static final int MAX_REQUEST_BYTES = AlignedBuffers.LARGEST;
@@ -284,7 +298,8 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Adds a flush to a batch. Batched flushes require direct I/O, because flushes through the page cache must be serialized.
+   * Adds a flush to a batch. Batched flushes require direct I/O, because flushes through the page
+   * cache must be serialized.
    */
   @Override
   public boolean startFlush(Batch batch, Transfer flush) {
@@ -473,7 +488,8 @@ public final class FileDevice implements KernelDisk {
     if (Thread.currentThread().isInterrupted()) {
       descriptor.leave();
       throw new InterruptedIOException(
-          "interrupted before the %s of %d bytes at offset %d of %s".formatted(what, length, offset, name));
+          "interrupted before the %s of %d bytes at offset %d of %s"
+              .formatted(what, length, offset, name));
     }
     return fd;
   }
@@ -495,7 +511,8 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Returns the offset at which the current piece of a range ends. Each piece ends at a multiple of the piece size, so the storage's allocation units are never split.
+   * Returns the offset at which the current piece of a range ends. Each piece ends at a multiple of
+   * the piece size, so the storage's allocation units are never split.
    */
   private static long endOfPiece(long at, long end) {
     return Math.min(end, (at / RANGE_PIECE + 1) * RANGE_PIECE);

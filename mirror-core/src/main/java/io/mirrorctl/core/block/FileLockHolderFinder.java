@@ -10,7 +10,11 @@ import java.util.List;
 /**
  * A search for the processes that hold a mirrorctl lock (a claim) or a QEMU lock on a file.
  *
- * <p>The kernel does not report which process holds a mirrorctl or QEMU file lock. The search must therefore inspect the open files of processes, and a host may have a hundred thousand open files. To save time, the search first checks whether the file is locked at all. The search then inspects the programs that are known to take these file locks. Other processes are inspected only if none of the known programs holds the lock.
+ * <p>The kernel does not report which process holds a mirrorctl or QEMU file lock. The search must
+ * therefore inspect the open files of processes, and a host may have a hundred thousand open files.
+ * To save time, the search first checks whether the file is locked at all. The search then inspects
+ * the programs that are known to take these file locks. Other processes are inspected only if none
+ * of the known programs holds the lock.
  */
 final class FileLockHolderFinder {
   static final String OWN = "this process itself";
@@ -97,7 +101,9 @@ final class FileLockHolderFinder {
   }
 
   /**
-   * Returns whether a line of the kernel's lock table describes a mirrorctl claim or a QEMU lock on the file. An example of a line is {@code 1: OFDLCK ADVISORY WRITE -1 fe:00:1234 4611686018427387904 EOF}.
+   * Returns whether a line of the kernel's lock table describes a mirrorctl claim or a QEMU lock on
+   * the file. An example of a line is {@code 1: OFDLCK ADVISORY WRITE -1 fe:00:1234
+   * 4611686018427387904 EOF}.
    */
   private boolean isClaim(String line) {
     if (!line.contains(inode)) {

@@ -6,17 +6,26 @@ import java.nio.charset.StandardCharsets;
 /**
  * The locks by which the users of a file exclude each other.
  *
- * <p>The locks are open file description (OFD) locks on byte ranges. Unlike POSIX locks, OFD locks also conflict between two descriptors of the same process. Closing another descriptor of the file does not release an OFD lock. All locks are in a region far beyond any data:
+ * <p>The locks are open file description (OFD) locks on byte ranges. Unlike POSIX locks, OFD locks
+ * also conflict between two descriptors of the same process. Closing another descriptor of the file
+ * does not release an OFD lock. All locks are in a region far beyond any data:
+ *
  * <pre>
  * exclusive         write lock on the whole region
  * shared by C       read lock on the one byte that the hash of C selects
  * turn              brief write lock on byte 0 of the region
  * </pre>
  *
+ * <p>To claim a file for shared use, a cluster first locks its own byte and then checks that no
+ * other byte is locked. If two clusters race, at least one sees the other's lock and is refused. A
+ * race can end with both clusters being refused.
  *
- * <p>To claim a file for shared use, a cluster first locks its own byte and then checks that no other byte is locked. If two clusters race, at least one sees the other's lock and is refused. A race can end with both clusters being refused.
- *
- * <p>QEMU announces its use of an image with read locks. QEMU numbers its permissions: 0 for consistent reads, 1 for writes, and 3 for resizing. QEMU locks byte 100 + p if it uses permission p, and byte 200 + p if it denies permission p to others. Every claim on a file takes QEMU's locks that deny writes and resizing. A claim is refused if a QEMU process has the file open for writing. An exclusive claim also takes the lock with which QEMU announces writes. An exclusive claim is refused if a QEMU process denies writes to others.
+ * <p>QEMU announces its use of an image with read locks. QEMU numbers its permissions: 0 for
+ * consistent reads, 1 for writes, and 3 for resizing. QEMU locks byte 100 + p if it uses permission
+ * p, and byte 200 + p if it denies permission p to others. Every claim on a file takes QEMU's locks
+ * that deny writes and resizing. A claim is refused if a QEMU process has the file open for
+ * writing. An exclusive claim also takes the lock with which QEMU announces writes. An exclusive
+ * claim is refused if a QEMU process denies writes to others.
  */
 final class FileLocks {
   private static final long REGION = 1L << 62;
@@ -73,7 +82,9 @@ final class FileLocks {
   }
 
   /**
-   * Acquires the lock that serializes the nodes that share a file, waiting if necessary. A process holds this lock for only two system calls. The wait is noticeable only if another process is stopped while it holds the lock.
+   * Acquires the lock that serializes the nodes that share a file, waiting if necessary. A process
+   * holds this lock for only two system calls. The wait is noticeable only if another process is
+   * stopped while it holds the lock.
    */
   static void takeTurn(int fd, String name) throws DeviceException {
     check(Libc.waitForLock(fd, Libc.LOCK_WRITE, REGION, 1), name);
@@ -96,7 +107,9 @@ final class FileLocks {
   }
 
   /**
-   * Returns the offset of the byte that a cluster locks. The offset is relative to the start of the lock region. The offset is at least 2 and never selects the region's last byte, so the locked byte has neighbors on both sides.
+   * Returns the offset of the byte that a cluster locks. The offset is relative to the start of the
+   * lock region. The offset is at least 2 and never selects the region's last byte, so the locked
+   * byte has neighbors on both sides.
    */
   private static long byteOf(String cluster) {
     long hash = Hashing.sha256().hashString(cluster, StandardCharsets.UTF_8).asLong();

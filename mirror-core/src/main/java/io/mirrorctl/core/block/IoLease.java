@@ -40,7 +40,11 @@ public interface IoLease {
   default void returned() {}
 
   /**
-   * Records that the caller is abandoning the given number of requests. The caller abandons requests when their disk is unresponsive, or when all nodes have marked the disk as failed. The caller must then call {@link #returned} for each abandoned request, even though the request has not completed. If an abandoned request completes later, the caller calls {@link #abandonedReturned}.
+   * Records that the caller is abandoning the given number of requests. The caller abandons
+   * requests when their disk is unresponsive, or when all nodes have marked the disk as failed. The
+   * caller must then call {@link #returned} for each abandoned request, even though the request has
+   * not completed. If an abandoned request completes later, the caller calls {@link
+   * #abandonedReturned}.
    */
   default void abandoned(int requests) {}
 

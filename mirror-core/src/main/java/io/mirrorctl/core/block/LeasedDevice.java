@@ -11,9 +11,15 @@ import java.util.function.Consumer;
 import java.util.function.Predicate;
 
 /**
- * A wrapper that enforces a cluster node's lease on a member disk. While the lease is invalid, the wrapper neither submits requests nor uses their results (invariant I4). The wrapper checks the lease when it submits a request and again when the request completes. Both data and metadata requests are checked. A multi-step write checks the lease before each step (see {@link LeaseCheckedWrite}). If the lease lapses during a write and becomes valid again, the write restarts.
+ * A wrapper that enforces a cluster node's lease on a member disk. While the lease is invalid, the
+ * wrapper neither submits requests nor uses their results (invariant I4). The wrapper checks the
+ * lease when it submits a request and again when the request completes. Both data and metadata
+ * requests are checked. A multi-step write checks the lease before each step (see {@link
+ * LeaseCheckedWrite}). If the lease lapses during a write and becomes valid again, the write
+ * restarts.
  *
- * <p>Failure: once the lease has ended permanently, every request fails with {@link IoFailure#CLOSED}, whatever its result on the disk.
+ * <p>Failure: once the lease has ended permanently, every request fails with {@link
+ * IoFailure#CLOSED}, whatever its result on the disk.
  */
 public final class LeasedDevice extends DelegatingBlockDevice implements FenceableDevice {
   private final IoLease lease;
@@ -173,7 +179,8 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
   }
 
   /**
-   * Fences other nodes without checking this node's lease. No lease check is needed, because the storage has fenced any node that lost its lease and rejects that node's requests.
+   * Fences other nodes without checking this node's lease. No lease check is needed, because the
+   * storage has fenced any node that lost its lease and rejects that node's requests.
    */
   @Override
   public Fence fence(Map<Integer, Long> victims) throws IOException {
@@ -235,7 +242,8 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
     private int inFlight;
 
     /**
-     * A group of requests that are abandoned together. The lease counts these requests as in flight until the group is abandoned.
+     * A group of requests that are abandoned together. The lease counts these requests as in flight
+     * until the group is abandoned.
      */
     static final class RequestGroup {
       private int requests;

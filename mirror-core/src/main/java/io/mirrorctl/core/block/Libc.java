@@ -180,9 +180,7 @@ final class Libc {
     return statx(AT_FDCWD, path, into);
   }
 
-  /**
-   * Stores the status of an open file in the given {@code struct statx}.
-   */
+  /** Stores the status of an open file in the given {@code struct statx}. */
   static int statx(int fd, MemorySegment into) {
     return statx(fd, Path.of(""), into);
   }

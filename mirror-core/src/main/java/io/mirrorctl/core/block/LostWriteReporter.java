@@ -39,7 +39,8 @@ public final class LostWriteReporter {
   }
 
   /**
-   * Returns the number of write-loss events that either have been reported to the user or need no report.
+   * Returns the number of write-loss events that either have been reported to the user or need no
+   * report.
    */
   public long reportedLosses() {
     return reportedLosses.get();
@@ -48,7 +49,9 @@ public final class LostWriteReporter {
   /**
    * Makes the user's earlier writes durable.
    *
-   * <p>Failure: the flush fails with {@link IoFailure#VOLATILE_LOSS} if some of the user's earlier writes may have been lost. Every other flush also fails with {@code VOLATILE_LOSS} if it started before the loss was first reported.
+   * <p>Failure: the flush fails with {@link IoFailure#VOLATILE_LOSS} if some of the user's earlier
+   * writes may have been lost. Every other flush also fails with {@code VOLATILE_LOSS} if it
+   * started before the loss was first reported.
    */
   public void flush() throws IOException {
     long before = reportedLosses.get();

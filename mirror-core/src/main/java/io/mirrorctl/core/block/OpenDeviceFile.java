@@ -208,7 +208,8 @@ record OpenDeviceFile(
   }
 
   /**
-   * Finds the minimum request size for direct I/O by trying reads of increasing size. This method is needed on kernels that do not report the minimum size.
+   * Finds the minimum request size for direct I/O by trying reads of increasing size. This method
+   * is needed on kernels that do not report the minimum size.
    */
   private static int unitByTrial(int fd, long fileBytes) {
     try (Arena arena = Arena.ofConfined()) {
@@ -237,7 +238,10 @@ record OpenDeviceFile(
   }
 
   /**
-   * Checks that a shared disk is not mounted. The check opens the disk exclusively for a moment. A node cannot keep a shared disk open exclusively, so it checks only once, after locking the disk. The nodes of a cluster take turns running the check, because one node's exclusive open would look like a mount to another node.
+   * Checks that a shared disk is not mounted. The check opens the disk exclusively for a moment. A
+   * node cannot keep a shared disk open exclusively, so it checks only once, after locking the
+   * disk. The nodes of a cluster take turns running the check, because one node's exclusive open
+   * would look like a mount to another node.
    */
   private static void checkNotMounted(int fd, Path path, FileStatus file) throws DeviceException {
     int alone;
@@ -269,9 +273,15 @@ record OpenDeviceFile(
   }
 
   /**
-   * The file systems that are known to execute requests faithfully. Each file system is identified by its statfs(2) magic number.
+   * The file systems that are known to execute requests faithfully. Each file system is identified
+   * by its statfs(2) magic number.
    *
-   * <p>Other file systems, including FUSE and network file systems, pass requests to a server. The server behind a file system may do less than was requested. For example, QEMU's FUSE export treats hole punching as a hint and keeps the data. A FUSE server may also ignore the flag that marks a write as durable. On an unlisted file system, the device writes zeroes explicitly and flushes with separate calls. The device also reports every range on an unlisted file system as allocated.
+   * <p>Other file systems, including FUSE and network file systems, pass requests to a server. The
+   * server behind a file system may do less than was requested. For example, QEMU's FUSE export
+   * treats hole punching as a hint and keeps the data. A FUSE server may also ignore the flag that
+   * marks a write as durable. On an unlisted file system, the device writes zeroes explicitly and
+   * flushes with separate calls. The device also reports every range on an unlisted file system as
+   * allocated.
    */
   enum FileSystem {
     EXT(0xef53, true),

@@ -26,7 +26,8 @@ class RefCountedDescriptor {
   private final CountDownLatch unused = new CountDownLatch(1);
 
   /**
-   * Whether the thread in {@code close} has stopped waiting. Once this flag is set, the last system call in flight must close the file.
+   * Whether the thread in {@code close} has stopped waiting. Once this flag is set, the last system
+   * call in flight must close the file.
    */
   private volatile boolean left;
 
@@ -51,7 +52,8 @@ class RefCountedDescriptor {
   }
 
   /**
-   * Works like {@link #enter}, but returns -1 once {@link #close} has been called. If the result is -1, the caller must not call {@link #leave}.
+   * Works like {@link #enter}, but returns -1 once {@link #close} has been called. If the result is
+   * -1, the caller must not call {@link #leave}.
    */
   int tryEnter() {
     if (users.incrementAndGet() < 0) {
@@ -62,7 +64,10 @@ class RefCountedDescriptor {
   }
 
   /**
-   * Records the end of a system call. The file is closed by the thread that waits in {@link #close}, not by the thread that makes the last system call. Closing a file on a failing disk can block for a long time. The last system call may come from the thread that delivers all completions, and that thread must not block.
+   * Records the end of a system call. The file is closed by the thread that waits in {@link
+   * #close}, not by the thread that makes the last system call. Closing a file on a failing disk
+   * can block for a long time. The last system call may come from the thread that delivers all
+   * completions, and that thread must not block.
    */
   void leave() {
     if (users.decrementAndGet() == CLOSED) {

@@ -18,15 +18,32 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Collectors;
 
 /**
- * A SCSI or NVMe disk that accepts writes only from registered nodes. All registered nodes share one persistent reservation (docs/protocols/fencing.md). Fencing removes a dead node's registration, which also aborts that node's requests in flight.
+ * A SCSI or NVMe disk that accepts writes only from registered nodes. All registered nodes share
+ * one persistent reservation (docs/protocols/fencing.md). Fencing removes a dead node's
+ * registration, which also aborts that node's requests in flight.
  *
- * <p>A node is registered for as long as it has the disk open. The node reserves the disk just before its first write, so other users of the disk are unaffected until then. Before its first write, the node must check that it is still a member of its cluster. The membership check is needed because a stalled node may register after the other nodes have already fenced it.
+ * <p>A node is registered for as long as it has the disk open. The node reserves the disk just
+ * before its first write, so other users of the disk are unaffected until then. Before its first
+ * write, the node must check that it is still a member of its cluster. The membership check is
+ * needed because a stalled node may register after the other nodes have already fenced it.
  *
- * <p>Once a node has been fenced, the reservation is kept even when all nodes leave, because the fenced node may still be running. The last node to leave stays registered to keep the reservation in place.
+ * <p>Once a node has been fenced, the reservation is kept even when all nodes leave, because the
+ * fenced node may still be running. The last node to leave stays registered to keep the reservation
+ * in place.
  *
- * <p>Failure: once this node is fenced, its writes fail with kind {@link IoFailure#BUSY}. A fenced node never registers again automatically.
+ * <p>Failure: once this node is fenced, its writes fail with kind {@link IoFailure#BUSY}. A fenced
+ * node never registers again automatically.
  *
- * <p>This class gives no protection in four cases. <ul> <li>A node dies while fencing another node, and the fenced node's requests stay queued in the disk for longer than a session timeout. <li>An NVMe disk keeps executing a command after an abort request, as the standard allows. <li>An operator removes keys from a disk that nodes are using. <li>A cloned host registers after the original host was fenced, or registers under the same node name. </ul>
+ * <p>This class gives no protection in four cases.
+ *
+ * <ul>
+ *   <li>A node dies while fencing another node, and the fenced node's requests stay queued in the
+ *       disk for longer than a session timeout.
+ *   <li>An NVMe disk keeps executing a command after an abort request, as the standard allows.
+ *   <li>An operator removes keys from a disk that nodes are using.
+ *   <li>A cloned host registers after the original host was fenced, or registers under the same
+ *       node name.
+ * </ul>
  *
  * <p>Threading: thread-safe.
  */
@@ -191,7 +208,10 @@ public final class ReservationFencedDisk implements FenceableDevice {
   }
 
   /**
-   * Tries to unregister this node, and returns false if the attempt must be repeated. Reservation keys have a {@code guards} flag, which is set after a node has been fenced. At least one flagged key must stay registered on the disk. Nodes that have the {@code guards} flag therefore unregister one at a time.
+   * Tries to unregister this node, and returns false if the attempt must be repeated. Reservation
+   * keys have a {@code guards} flag, which is set after a node has been fenced. At least one
+   * flagged key must stay registered on the disk. Nodes that have the {@code guards} flag therefore
+   * unregister one at a time.
    */
   private boolean tryLeave(DiskReservations last) throws DeviceException {
     ReservationKey leaving = own.busy(true);

@@ -81,7 +81,9 @@ public record ReservationKey(
   }
 
   /**
-   * Returns whether this key belongs to one of the given nodes. The key's incarnation must be no newer than the one given for its node.
+   * Returns whether this key belongs to one of the given nodes. The key's incarnation must be no
+   * newer than the one given for its node.
+   *
    * @param last a map from node number to the last incarnation that matches
    */
   boolean isUpTo(Map<Integer, Long> last) {

@@ -46,7 +46,9 @@ final class ScsiReservationKeyReader {
       int bytes = keys.get(WORD, 4);
       if (bytes < 0 || bytes > BYTES - HEADER_BYTES || bytes % Long.BYTES != 0) {
         throw new DeviceException(
-            IoFailure.OTHER, "%s reports an invalid length for its list of registered keys: %d bytes".formatted(name, bytes));
+            IoFailure.OTHER,
+            "%s reports an invalid length for its list of registered keys: %d bytes"
+                .formatted(name, bytes));
       }
       var found = ImmutableSet.<Long>builder();
       for (int at = 0; at < bytes; at += Long.BYTES) {

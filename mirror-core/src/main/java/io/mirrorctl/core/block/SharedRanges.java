@@ -49,7 +49,8 @@ public interface SharedRanges {
   Visit visit(long offset, long length, boolean writes);
 
   /**
-   * Makes this node acquire the ranges with its next request. Call this method when the ranges' owner replies with {@link Visit#LAST}, which asks this node to take over the ranges.
+   * Makes this node acquire the ranges with its next request. Call this method when the ranges'
+   * owner replies with {@link Visit#LAST}, which asks this node to take over the ranges.
    */
   void takeNext(long offset, long length);
 

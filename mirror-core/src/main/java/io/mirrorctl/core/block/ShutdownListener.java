@@ -1,7 +1,8 @@
 package io.mirrorctl.core.block;
 
 /**
- * A listener that is notified when a disk server announces its shutdown. The server keeps serving requests until its clients have agreed to the shutdown, or until a timeout expires.
+ * A listener that is notified when a disk server announces its shutdown. The server keeps serving
+ * requests until its clients have agreed to the shutdown, or until a timeout expires.
  *
  * <p>The methods are called by one thread at a time and must not block.
  */
@@ -12,9 +13,7 @@ public interface ShutdownListener {
     IN_USE,
     /** The disk holds the last current copy, and another copy is being rebuilt from it. */
     REBUILDING,
-    /**
-     * The client no longer needs the disk, or would gain nothing if the shutdown were delayed.
-     */
+    /** The client no longer needs the disk, or would gain nothing if the shutdown were delayed. */
     PROCEED
   }
 
@@ -23,8 +22,6 @@ public interface ShutdownListener {
    */
   Vote announced();
 
-  /**
-   * Reports that the server has exited or become unreachable after announcing its shutdown.
-   */
+  /** Reports that the server has exited or become unreachable after announcing its shutdown. */
   void ended();
 }

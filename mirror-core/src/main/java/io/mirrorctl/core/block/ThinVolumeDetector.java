@@ -17,7 +17,8 @@ final class ThinVolumeDetector {
       ImmutableSet.of("no_discard_passdown", "error_if_no_space");
 
   /**
-   * The index of the first feature argument in a thin pool's device-mapper table. In the table, the feature arguments come after the two disks, the block size and the low water mark.
+   * The index of the first feature argument in a thin pool's device-mapper table. In the table, the
+   * feature arguments come after the two disks, the block size and the low water mark.
    */
   private static final int FEATURES = 5;
 

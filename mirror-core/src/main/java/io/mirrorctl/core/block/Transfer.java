@@ -4,9 +4,12 @@ import java.io.IOException;
 import java.util.function.Consumer;
 
 /**
- * An asynchronous read, write or flush that is started as part of a batch; see {@link BlockDevice#start}.
+ * An asynchronous read, write or flush that is started as part of a batch; see {@link
+ * BlockDevice#start}.
  *
- * <p>The device owns the buffer from the start of the transfer until {@link #ended} is called. The device never releases the buffer early, whatever happens to the connection, the array or the thread.
+ * <p>The device owns the buffer from the start of the transfer until {@link #ended} is called. The
+ * device never releases the buffer early, whatever happens to the connection, the array or the
+ * thread.
  */
 public abstract class Transfer {
   private final boolean write;
@@ -18,7 +21,9 @@ public abstract class Transfer {
     Outcome DONE = new Done();
 
     /**
-     * The transfer reported no error, but it may have moved only some of the data, or none. Repeating the transfer with {@link BlockDevice#read} or {@link BlockDevice#write} gives a definite result.
+     * The transfer reported no error, but it may have moved only some of the data, or none.
+     * Repeating the transfer with {@link BlockDevice#read} or {@link BlockDevice#write} gives a
+     * definite result.
      */
     Outcome UNFINISHED = new Unfinished();
   }
@@ -139,7 +144,9 @@ public abstract class Transfer {
   }
 
   /**
-   * Returns whether the transfer may start. This method is called immediately before the transfer starts, after all waiting is over. If this method returns false, the transfer has no effect. A refused transfer either does not start or ends with {@link Outcome#UNFINISHED}.
+   * Returns whether the transfer may start. This method is called immediately before the transfer
+   * starts, after all waiting is over. If this method returns false, the transfer has no effect. A
+   * refused transfer either does not start or ends with {@link Outcome#UNFINISHED}.
    */
   public boolean mayBegin() {
     return true;

@@ -19,7 +19,8 @@ public final class UndeliveredNodeFenceRequests {
   }
 
   /**
-   * Adds a fence request for each given node that the disk has not fenced yet. Returns whether at least one of the nodes still needs fencing.
+   * Adds a fence request for each given node that the disk has not fenced yet. Returns whether at
+   * least one of the nodes still needs fencing.
    */
   public boolean addNew(Map<Integer, Long> victims) {
     boolean any = false;

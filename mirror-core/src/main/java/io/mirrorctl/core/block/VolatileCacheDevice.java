@@ -15,7 +15,8 @@ import java.util.Optional;
 public interface VolatileCacheDevice extends BlockDevice {
 
   /**
-   * Returns whether the server is currently connected, even if the server may have lost data. This method does not block, and its result may be out of date by the time it returns.
+   * Returns whether the server is currently connected, even if the server may have lost data. This
+   * method does not block, and its result may be out of date by the time it returns.
    */
   default boolean isConnected() {
     return true;
@@ -38,7 +39,9 @@ public interface VolatileCacheDevice extends BlockDevice {
   }
 
   /**
-   * Notifies the device that other nodes may be waiting for its requests to complete. When the device detects an outage early, it normally retries requests for longer than usual. If the device is currently disconnected, this method cancels the extra retry time. Does not block.
+   * Notifies the device that other nodes may be waiting for its requests to complete. When the
+   * device detects an outage early, it normally retries requests for longer than usual. If the
+   * device is currently disconnected, this method cancels the extra retry time. Does not block.
    */
   default void cancelRetryExtension() {}
 

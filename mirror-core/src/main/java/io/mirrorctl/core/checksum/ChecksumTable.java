@@ -22,22 +22,41 @@ import java.util.TreeMap;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The in-memory checksum state of an array on this node. The members store checksums in pages. A page is <em>marked</em> if its stored version is out of date. The table holds the out-of-date marks, the changes to each marked page ({@link PendingChecksumUpdates}), and a cache of pages. A page is in one of three states. <ul> <li>Unmarked: the stored page is valid. <li>Marked and known: the stored page is valid, except for stale blocks and blocks that have a note. A <em>note</em> is a block's new checksum that is in memory but not stored yet. A block is <em>stale</em> if it was written without a known checksum. A page is <em>pending</em> as long as it has changes to store. <li>Marked and <em>unknown</em>: the stored page is invalid, and only the checksums in memory (the notes) are valid. </ul>
+ * The in-memory checksum state of an array on this node. The members store checksums in pages. A
+ * page is <em>marked</em> if its stored version is out of date. The table holds the out-of-date
+ * marks, the changes to each marked page ({@link PendingChecksumUpdates}), and a cache of pages. A
+ * page is in one of three states.
  *
- * <p><em>Filling</em> means computing the missing checksums of stale blocks and unknown pages from the data.
+ * <ul>
+ *   <li>Unmarked: the stored page is valid.
+ *   <li>Marked and known: the stored page is valid, except for stale blocks and blocks that have a
+ *       note. A <em>note</em> is a block's new checksum that is in memory but not stored yet. A
+ *       block is <em>stale</em> if it was written without a known checksum. A page is
+ *       <em>pending</em> as long as it has changes to store.
+ *   <li>Marked and <em>unknown</em>: the stored page is invalid, and only the checksums in memory
+ *       (the notes) are valid.
+ * </ul>
  *
- * <p>Contract: only the {@link #stored} method removes a page's out-of-date mark. The cache has one memory budget, and the checksums that are not stored yet have another. When a memory budget is exceeded, pages enter the <em>unknown</em> state. The <em>unknown</em> state leaves more blocks without a checksum, but it never produces an incorrect checksum.
+ * <p><em>Filling</em> means computing the missing checksums of stale blocks and unknown pages from
+ * the data.
+ *
+ * <p>Contract: only the {@link #stored} method removes a page's out-of-date mark. The cache has one
+ * memory budget, and the checksums that are not stored yet have another. When a memory budget is
+ * exceeded, pages enter the <em>unknown</em> state. The <em>unknown</em> state leaves more blocks
+ * without a checksum, but it never produces an incorrect checksum.
  *
  * <p>Threading: thread-safe. No method performs I/O.
  */
 public final class ChecksumTable {
   /**
-   * The largest gap, in blocks, that one read may span. The limit applies to the reads that fetch blocks whose checksums are missing.
+   * The largest gap, in blocks, that one read may span. The limit applies to the reads that fetch
+   * blocks whose checksums are missing.
    */
   private static final int MAX_GAP_BLOCKS = 32;
 
   /**
-   * The number of bytes of memory budget that each entry in {@link #gaps} requires. This ratio limits the map to a sixteenth of the memory budget.
+   * The number of bytes of memory budget that each entry in {@link #gaps} requires. This ratio
+   * limits the map to a sixteenth of the memory budget.
    */
   private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
 
@@ -49,17 +68,20 @@ public final class ChecksumTable {
   private final BitSet unknown = new BitSet();
 
   /**
-   * The pages whose checksums still have to be computed, in whole or in part. A page is in this set if its stored copy is invalid, or if some of its blocks were written without a known checksum.
+   * The pages whose checksums still have to be computed, in whole or in part. A page is in this set
+   * if its stored copy is invalid, or if some of its blocks were written without a known checksum.
    */
   private final BitSet unfilled = new BitSet();
 
   /**
-   * The pages whose checksums were incomplete at the last call to {@link #age}. A page leaves this set when it is stored.
+   * The pages whose checksums were incomplete at the last call to {@link #age}. A page leaves this
+   * set when it is stored.
    */
   private final BitSet aging = new BitSet();
 
   /**
-   * The pages that have waited a whole period for their checksums to be computed. These pages were already in {@link #aging} when {@link #age} was last called.
+   * The pages that have waited a whole period for their checksums to be computed. These pages were
+   * already in {@link #aging} when {@link #age} was last called.
    */
   private final BitSet overdue = new BitSet();
 
@@ -76,7 +98,8 @@ public final class ChecksumTable {
   private final BitSet uncountedGaps = new BitSet();
 
   /**
-   * The changed blocks of the on-disk bitmap that flags outdated checksum pages. A block is in this set if it has changed since {@link #takeMarks} last returned it.
+   * The changed blocks of the on-disk bitmap that flags outdated checksum pages. A block is in this
+   * set if it has changed since {@link #takeMarks} last returned it.
    */
   private final BitSet changed = new BitSet();
 
@@ -153,7 +176,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns whether this node may have written the block since it last stored the block's checksum page.
+   * Returns whether this node may have written the block since it last stored the block's checksum
+   * page.
    */
   public synchronized boolean isWritten(long block) {
     int page = area.pageOf(block);
@@ -381,7 +405,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Caches a page that was just read from the members, unless the cache already contains that page. Returns the cached page.
+   * Caches a page that was just read from the members, unless the cache already contains that page.
+   * Returns the cached page.
    */
   public synchronized Page cacheIfAbsent(int index, Page page) {
     Page newest = cache.getOrDefault(index, page);
@@ -474,7 +499,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Marks the blocks that lack a checksum in the stored page as stale, so that their checksums will be computed.
+   * Marks the blocks that lack a checksum in the stored page as stale, so that their checksums will
+   * be computed.
    */
   public synchronized void invalidateGaps(int page, Page stored) {
     gapsIn(page, stored).stream().forEach(index -> invalidate(page, index, index + 1));
@@ -553,7 +579,9 @@ public final class ChecksumTable {
   }
 
   /**
-   * Advances the timer that tracks how long pages have been waiting for their checksums. Each call ends one timer period. A page {@linkplain #isOverdue becomes overdue} if some of its checksums remain uncomputed for a whole period.
+   * Advances the timer that tracks how long pages have been waiting for their checksums. Each call
+   * ends one timer period. A page {@linkplain #isOverdue becomes overdue} if some of its checksums
+   * remain uncomputed for a whole period.
    */
   public synchronized void age() {
     overdue.or(aging);

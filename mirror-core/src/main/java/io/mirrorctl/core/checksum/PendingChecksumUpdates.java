@@ -49,15 +49,14 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns whether the stored checksum page is valid, apart from the blocks that have a pending checksum in memory.
+   * Returns whether the stored checksum page is valid, apart from the blocks that have a pending
+   * checksum in memory.
    */
   boolean amendsStoredPage() {
     return amendsStoredPage;
   }
 
-  /**
-   * Returns whether a complete checksum page can be built, with a valid entry for every block.
-   */
+  /** Returns whether a complete checksum page can be built, with a valid entry for every block. */
   boolean isComplete() {
     return amendsStoredPage || count == blocks;
   }
@@ -77,7 +76,9 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns a block's pending checksum, which has not been stored yet. Returns {@link BlockChecksums#NONE} if the block is stale. If the block has no pending checksum, the result is the {@code otherwise} argument.
+   * Returns a block's pending checksum, which has not been stored yet. Returns {@link
+   * BlockChecksums#NONE} if the block is stale. If the block has no pending checksum, the result is
+   * the {@code otherwise} argument.
    */
   int get(int index, int otherwise) {
     if (isStale(index)) {
@@ -125,7 +126,8 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns whether the checksum page can be built and is worth storing now. The result can be true even if some checksums still have to be computed.
+   * Returns whether the checksum page can be built and is worth storing now. The result can be true
+   * even if some checksums still have to be computed.
    */
   boolean isPending() {
     return isComplete() && (count > 0 || stale == null);
@@ -140,14 +142,16 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns the number for a new draft of the checksum page. A draft is a version of the page that has been prepared for writing. The new draft supersedes all earlier drafts.
+   * Returns the number for a new draft of the checksum page. A draft is a version of the page that
+   * has been prepared for writing. The new draft supersedes all earlier drafts.
    */
   long nextDraft() {
     return ++drafts;
   }
 
   /**
-   * Removes the pending checksums that the given draft (version) of the page has stored. Does nothing if the members may already hold a later draft.
+   * Removes the pending checksums that the given draft (version) of the page has stored. Does
+   * nothing if the members may already hold a later draft.
    */
   void rebase(long draft, Page stored) {
     if (draft != drafts) {

@@ -66,7 +66,9 @@ public final class Await {
   }
 
   /**
-   * Returns a future's result, waiting without a timeout. Use this method for futures that are certain to complete by the time this node's membership ends. The thread's interrupt status is preserved.
+   * Returns a future's result, waiting without a timeout. Use this method for futures that are
+   * certain to complete by the time this node's membership ends. The thread's interrupt status is
+   * preserved.
    */
   public static <T> T done(Future<T> future, String what) throws IOException {
     try {

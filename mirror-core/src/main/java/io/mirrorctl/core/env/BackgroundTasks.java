@@ -6,9 +6,22 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * Helpers for background work, for which no caller is waiting. A failure of background work is never lost. <ul> <li><b>Logged.</b> If a task on {@link Env#io} or {@link Env#timer} throws an exception, the exception is logged as an error. Exceptions from callbacks registered through this class are logged as errors too. <li><b>Retried.</b> A periodic task runs again after its failure has been logged. If a task expects failures, it catches them and retries with a {@link Backoff}. <li><b>Fatal.</b> If a task on a {@link Loop} throws an exception, the loop's owner receives the exception. The loop's owner halts if it can no longer trust its own state. </ul>
+ * Helpers for background work, for which no caller is waiting. A failure of background work is
+ * never lost.
  *
- * <p>Use this class instead of calling {@code thenAccept} or {@code whenComplete} and discarding the returned future. Discarding the future would lose the callback's exception, because the JDK records the exception nowhere else.
+ * <ul>
+ *   <li><b>Logged.</b> If a task on {@link Env#io} or {@link Env#timer} throws an exception, the
+ *       exception is logged as an error. Exceptions from callbacks registered through this class
+ *       are logged as errors too.
+ *   <li><b>Retried.</b> A periodic task runs again after its failure has been logged. If a task
+ *       expects failures, it catches them and retries with a {@link Backoff}.
+ *   <li><b>Fatal.</b> If a task on a {@link Loop} throws an exception, the loop's owner receives
+ *       the exception. The loop's owner halts if it can no longer trust its own state.
+ * </ul>
+ *
+ * <p>Use this class instead of calling {@code thenAccept} or {@code whenComplete} and discarding
+ * the returned future. Discarding the future would lose the callback's exception, because the JDK
+ * records the exception nowhere else.
  */
 public final class BackgroundTasks {
   private static final System.Logger LOG = System.getLogger(BackgroundTasks.class.getName());

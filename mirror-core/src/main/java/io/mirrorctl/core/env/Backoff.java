@@ -7,9 +7,12 @@ import java.time.Duration;
 import java.util.random.RandomGenerator;
 
 /**
- * The delays between the attempts of a retry loop. Each delay is twice the previous one, up to a limit.
+ * The delays between the attempts of a retry loop. Each delay is twice the previous one, up to a
+ * limit.
  *
- * <p>This class only computes delays. The caller stores the current delay and does the waiting. Some callers wait on a timer, and others on a condition or a future.
+ * <p>This class only computes delays. The caller stores the current delay and does the waiting.
+ * Some callers wait on a timer, and others on a condition or a future.
+ *
  * @param first the shortest delay
  * @param max the longest delay
  */
@@ -28,7 +31,8 @@ public record Backoff(Duration first, Duration max) {
   }
 
   /**
-   * Returns a random duration between 50% and 100% of the given delay, in whole milliseconds. The jitter keeps many clients from retrying at the same moment.
+   * Returns a random duration between 50% and 100% of the given delay, in whole milliseconds. The
+   * jitter keeps many clients from retrying at the same moment.
    */
   public static Duration withJitter(Duration delay, RandomGenerator random) {
     long half = delay.toMillis() / 2;

@@ -15,7 +15,8 @@ public final class Timeouts {
   public static final Duration RECONNECT = Duration.ofSeconds(2);
 
   /**
-   * The maximum time that a reconnection takes after a network outage. The time includes the backoff delay before the successful attempt.
+   * The maximum time that a reconnection takes after a network outage. The time includes the
+   * backoff delay before the successful attempt.
    */
   public static final Duration RECONNECT_AFTER_OUTAGE = RECONNECT.multipliedBy(2);
 
@@ -52,7 +53,11 @@ public final class Timeouts {
   private Timeouts() {}
 
   /**
-   * Returns how long requests wait for a disconnected disk server before the nodes probe the disk. The wait is chosen for two cases. In the first case, a host dies that runs both the disk server and a node. The wait makes the disk probes end just as the dead node's ZooKeeper session expires. In the second case, only one node is cut off from the server. The wait gives the disconnected node enough time to leave the array first.
+   * Returns how long requests wait for a disconnected disk server before the nodes probe the disk.
+   * The wait is chosen for two cases. In the first case, a host dies that runs both the disk server
+   * and a node. The wait makes the disk probes end just as the dead node's ZooKeeper session
+   * expires. In the second case, only one node is cut off from the server. The wait gives the
+   * disconnected node enough time to leave the array first.
    */
   public static Duration unreachableDisk(Duration sessionTimeout) {
     Duration beforeProbes = sessionTimeout.minus(PATH_PROBE);

@@ -5,11 +5,22 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The location of the bad-block log on the members of a clustered array. This layout applies to clustered arrays that were created with a bad-block log. Linux's tools do not create clustered arrays with a bad-block log. The log alternates between two adjacent locations just before the ownership record. An update is written to the inactive location, and takes effect when the superblock points to that location. The active log is therefore always complete and always matches its superblock.
+ * The location of the bad-block log on the members of a clustered array. This layout applies to
+ * clustered arrays that were created with a bad-block log. Linux's tools do not create clustered
+ * arrays with a bad-block log. The log alternates between two adjacent locations just before the
+ * ownership record. An update is written to the inactive location, and takes effect when the
+ * superblock points to that location. The active log is therefore always complete and always
+ * matches its superblock.
  *
- * <p>A clustered array that was created without a log can still get a <em>temporary</em> log. A member gets a temporary log if its rebuild finds sectors that are unreadable on all members. The member keeps the temporary log until the log is empty again. A temporary log is recognized by its position, which is just before the two locations of a permanent log. A temporary log also has two locations. Earlier releases treat a temporary log like any other log.
+ * <p>A clustered array that was created without a log can still get a <em>temporary</em> log. A
+ * member gets a temporary log if its rebuild finds sectors that are unreadable on all members. The
+ * member keeps the temporary log until the log is empty again. A temporary log is recognized by its
+ * position, which is just before the two locations of a permanent log. A temporary log also has two
+ * locations. Earlier releases treat a temporary log like any other log.
  *
- * <p>When mdadm adds a disk to a clustered array, it also creates a log on that disk, always a short distance after the superblock. A log that mdadm created must stay empty, because Linux nodes would not notify each other of new entries.
+ * <p>When mdadm adds a disk to a clustered array, it also creates a log on that disk, always a
+ * short distance after the superblock. A log that mdadm created must stay empty, because Linux
+ * nodes would not notify each other of new entries.
  *
  * <p>Units: sectors. Offsets are relative to the superblock.
  */

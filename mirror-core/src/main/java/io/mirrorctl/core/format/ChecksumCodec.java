@@ -67,7 +67,9 @@ public final class ChecksumCodec {
   }
 
   /**
-   * Decodes the label of an array with the given size and number of slots. Returns empty if the block is not a valid checksum label for the given array.
+   * Decodes the label of an array with the given size and number of slots. Returns empty if the
+   * block is not a valid checksum label for the given array.
+   *
    * @param block the block at {@link ChecksumArea#labelAt}
    */
   public static Optional<Label> label(ByteBuffer block, UUID array, long arrayBytes, int slots) {

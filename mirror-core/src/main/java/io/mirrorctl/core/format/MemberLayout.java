@@ -192,9 +192,7 @@ public record MemberLayout(
     return Math.ceilDiv(24 + bitmapSpace(deviceSectors) + headroom, MIB_SECTORS) * MIB_SECTORS;
   }
 
-  /**
-   * Returns the sectors at which the bad-block log may start on a member that has no bitmap.
-   */
+  /** Returns the sectors at which the bad-block log may start on a member that has no bitmap. */
   public static long[] logsWithoutBitmap() {
     return LongStream.of(8, 128, 256).map(space -> SUPER_OFFSET + BITMAP_OFFSET + space).toArray();
   }

@@ -55,7 +55,9 @@ final class MetadataBlockHeader {
   }
 
   /**
-   * Returns whether the block is valid. A valid block has this header's magic text and version, belongs to the given array, and has a correct checksum. The parameter {@code bytes} gives the length of the checksummed area at the start of the block.
+   * Returns whether the block is valid. A valid block has this header's magic text and version,
+   * belongs to the given array, and has a correct checksum. The parameter {@code bytes} gives the
+   * length of the checksummed area at the start of the block.
    */
   boolean isValid(ByteBuffer b, int bytes, UUID array) {
     return b.limit() >= bytes

@@ -32,9 +32,7 @@ public record OwnershipClaimBlock(
   /** The shortest interval that a block may record. */
   public static final int MIN_INTERVAL_MILLIS = 100;
 
-  /**
-   * The longest renewal interval that an ownership record may specify.
-   */
+  /** The longest renewal interval that an ownership record may specify. */
   public static final int MAX_INTERVAL_MILLIS = 20_000;
 
   /** Whether the array is in use. */

@@ -4,12 +4,20 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A counter of the writes to a bitmap slot, stored on each member. This counter is called the trace. The trace reveals that a disk has been rolled back to an older state, for example by restoring a snapshot.
+ * A counter of the writes to a bitmap slot, stored on each member. This counter is called the
+ * trace. The trace reveals that a disk has been rolled back to an older state, for example by
+ * restoring a snapshot.
  *
- * <p>The trace is stored at the end of the slot's last page, in bytes that neither the bitmap nor Linux uses. The trace increases with every write of the slot's last page. Each page write reaches all members before the next write begins. After a crash, a member's trace is therefore at most one write behind the others. A member whose trace is more than one write behind is in an older state.
+ * <p>The trace is stored at the end of the slot's last page, in bytes that neither the bitmap nor
+ * Linux uses. The trace increases with every write of the slot's last page. Each page write reaches
+ * all members before the next write begins. After a crash, a member's trace is therefore at most
+ * one write behind the others. A member whose trace is more than one write behind is in an older
+ * state.
+ *
  * @param number the sequence number of the page write; 0 if the slot has no trace
  * @param before the sequence number that every member had when this write began
- * @param cleared the lowest sequence number that guarantees complete data: a member with at least this number has the data of every chunk whose bit was cleared
+ * @param cleared the lowest sequence number that guarantees complete data: a member with at least
+ *     this number has the data of every chunk whose bit was cleared
  */
 public record RollbackDetectionCounter(long number, long before, long cleared) {
   /**
@@ -43,7 +51,9 @@ public record RollbackDetectionCounter(long number, long before, long cleared) {
   }
 
   /**
-   * Returns the counter for the next write. Before this call, all members must have stored the current counter. After a crash, this method may be called even if only one member has stored the current counter.
+   * Returns the counter for the next write. Before this call, all members must have stored the
+   * current counter. After a crash, this method may be called even if only one member has stored
+   * the current counter.
    */
   public RollbackDetectionCounter next(long atLeast) {
     return new RollbackDetectionCounter(Math.max(number + 1, atLeast), number, cleared);

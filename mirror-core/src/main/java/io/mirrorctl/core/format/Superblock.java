@@ -128,12 +128,18 @@ public record Superblock(
   private static final long SECONDS_MASK = (1L << 40) - 1;
 
   /**
-   * The flag for {@link #keepsRedo}. The flag is bit 60 of {@code utime}, just above the bits that hold the microseconds. Linux clears the upper bits of {@code utime} whenever it writes the superblock. A missing flag therefore shows that Linux has written the superblock. No other field can show a write by Linux. The padding cannot hold the flag, because Linux rejects a disk with nonzero padding. The event count is no evidence either, because it can rise and fall again.
+   * The flag for {@link #keepsRedo}. The flag is bit 60 of {@code utime}, just above the bits that
+   * hold the microseconds. Linux clears the upper bits of {@code utime} whenever it writes the
+   * superblock. A missing flag therefore shows that Linux has written the superblock. No other
+   * field can show a write by Linux. The padding cannot hold the flag, because Linux rejects a disk
+   * with nonzero padding. The event count is no evidence either, because it can rise and fall
+   * again.
    */
   private static final long KEEPS_REDO = 1L << 60;
 
   /**
-   * The flag behind {@link #keepsChecksums}. Like {@link #KEEPS_REDO}, the flag is stored in the {@code utime} field.
+   * The flag behind {@link #keepsChecksums}. Like {@link #KEEPS_REDO}, the flag is stored in the
+   * {@code utime} field.
    */
   private static final long KEEPS_CHECKSUMS = 1L << 61;
 
@@ -237,14 +243,22 @@ public record Superblock(
   }
 
   /**
-   * Returns whether the given member is leaving, which means that it is being removed. The member's removal is durable on this disk, but perhaps not yet on all disks. A leaving member keeps its role. No node has used the array without the leaving member yet. The leaving members are stored in {@code recoveryOffset}, as one bit for each device number below 64. Linux reads and preserves {@code recoveryOffset} only on a disk that is being rebuilt.
+   * Returns whether the given member is leaving, which means that it is being removed. The member's
+   * removal is durable on this disk, but perhaps not yet on all disks. A leaving member keeps its
+   * role. No node has used the array without the leaving member yet. The leaving members are stored
+   * in {@code recoveryOffset}, as one bit for each device number below 64. Linux reads and
+   * preserves {@code recoveryOffset} only on a disk that is being rebuilt.
    */
   public boolean isLeaving(int number) {
     return !isSettled() && number < Long.SIZE && (recoveryOffset >>> number & 1) != 0;
   }
 
   /**
-   * Returns whether this member has all data. The result depends on how far the member's event count lags behind the freshest superblock. A member lags by one event if a node died in the middle of a change to the array. A member lags by two events if two nodes in a row died while trying to remove it. A lag of two events is safe to accept. It takes more than two events to give a device number to another disk and then start removing that disk.
+   * Returns whether this member has all data. The result depends on how far the member's event
+   * count lags behind the freshest superblock. A member lags by one event if a node died in the
+   * middle of a change to the array. A member lags by two events if two nodes in a row died while
+   * trying to remove it. A lag of two events is safe to accept. It takes more than two events to
+   * give a device number to another disk and then start removing that disk.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;
@@ -260,7 +274,8 @@ public record Superblock(
   }
 
   /**
-   * Returns a copy of this superblock in which all members that are being removed are marked as faulty. The members become faulty once all nodes have applied the removal.
+   * Returns a copy of this superblock in which all members that are being removed are marked as
+   * faulty. The members become faulty once all nodes have applied the removal.
    */
   public Superblock settled() {
     if (isSettled()) {
@@ -306,7 +321,9 @@ public record Superblock(
   }
 
   /**
-   * Returns whether the program that wrote this superblock was aware of the array's {@link RedoArea}. The flag is stored in the {@code utime} field. Linux and earlier releases of mirrorctl overwrite {@code utime} before they write data, which clears the flag.
+   * Returns whether the program that wrote this superblock was aware of the array's {@link
+   * RedoArea}. The flag is stored in the {@code utime} field. Linux and earlier releases of
+   * mirrorctl overwrite {@code utime} before they write data, which clears the flag.
    */
   public boolean keepsRedo() {
     return (utime & KEEPS_REDO) != 0;
@@ -321,14 +338,17 @@ public record Superblock(
   }
 
   /**
-   * Returns {@code ctime} without its microseconds. The command {@code mdadm --grow} fails if the stored {@code ctime} includes microseconds. Linux compares the whole {@code ctime} field with the value from mdadm, which contains only seconds.
+   * Returns {@code ctime} without its microseconds. The command {@code mdadm --grow} fails if the
+   * stored {@code ctime} includes microseconds. Linux compares the whole {@code ctime} field with
+   * the value from mdadm, which contains only seconds.
    */
   public long ctimeSeconds() {
     return ctime & SECONDS_MASK;
   }
 
   /**
-   * Encodes a time in the on-disk format of the {@code utime} field. See also {@link #ctimeSeconds}.
+   * Encodes a time in the on-disk format of the {@code utime} field. See also {@link
+   * #ctimeSeconds}.
    */
   public static long toRawTime(Instant instant) {
     return (instant.getEpochSecond() & SECONDS_MASK) | ((long) (instant.getNano() / 1000) << 40);
@@ -344,9 +364,7 @@ public record Superblock(
     return ZERO.toBuilder().level(1).superOffset(SUPER_OFFSET);
   }
 
-  /**
-   * A builder for a {@link Superblock}. The fields are documented in {@code Superblock}.
-   */
+  /** A builder for a {@link Superblock}. The fields are documented in {@code Superblock}. */
   public final class Builder {
     private int featureMap = Superblock.this.featureMap;
     private UUID setUuid = Superblock.this.setUuid;
@@ -524,7 +542,8 @@ public record Superblock(
     }
 
     /**
-     * Sets the flag that {@link Superblock#keepsRedo} returns. The flag is stored in the update time field, so a later call of {@link #utime} overwrites it.
+     * Sets the flag that {@link Superblock#keepsRedo} returns. The flag is stored in the update
+     * time field, so a later call of {@link #utime} overwrites it.
      */
     public Builder keepsRedo(boolean value) {
       utime = value ? utime | KEEPS_REDO : utime & ~KEEPS_REDO;

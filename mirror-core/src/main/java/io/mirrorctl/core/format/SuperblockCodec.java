@@ -223,7 +223,8 @@ public final class SuperblockCodec {
   }
 
   /**
-   * Returns the size of the encoded superblock in bytes. The checksum does not cover the rest of the disk block that contains the superblock.
+   * Returns the size of the encoded superblock in bytes. The checksum does not cover the rest of
+   * the disk block that contains the superblock.
    */
   public static int encodedBytes(Superblock superblock) {
     return encodedBytes(superblock.devRoles().length());

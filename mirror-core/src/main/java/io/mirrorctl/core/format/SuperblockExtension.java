@@ -8,10 +8,17 @@ import java.util.Optional;
 /**
  * The properties of an array that mirrorctl stores in the superblock's {@code new_layout} field.
  *
- * <p>Linux and mdadm use {@code new_layout} only while {@link SuperblockFeature#RESHAPE_ACTIVE} is set. Outside a reshape, Linux, mdadm and earlier releases of mirrorctl preserve {@code new_layout} and copy it to new members. The properties cannot be stored in the superblock's padding, because Linux rejects a member whose padding is not zero.
- * @param sectorBytes the sector size that clients see, or 0 if {@link Superblock#logicalBlockSize} defines it
- * @param sectorSizeUncertain whether the array may have been used with another sector size, and the operator has not confirmed the current size yet
- * @param expectsChecksums whether checksums are enabled; unlike {@link Superblock#keepsChecksums}, this flag survives a superblock update by Linux
+ * <p>Linux and mdadm use {@code new_layout} only while {@link SuperblockFeature#RESHAPE_ACTIVE} is
+ * set. Outside a reshape, Linux, mdadm and earlier releases of mirrorctl preserve {@code
+ * new_layout} and copy it to new members. The properties cannot be stored in the superblock's
+ * padding, because Linux rejects a member whose padding is not zero.
+ *
+ * @param sectorBytes the sector size that clients see, or 0 if {@link Superblock#logicalBlockSize}
+ *     defines it
+ * @param sectorSizeUncertain whether the array may have been used with another sector size, and the
+ *     operator has not confirmed the current size yet
+ * @param expectsChecksums whether checksums are enabled; unlike {@link Superblock#keepsChecksums},
+ *     this flag survives a superblock update by Linux
  */
 public record SuperblockExtension(
     int sectorBytes, boolean sectorSizeUncertain, boolean expectsChecksums) {

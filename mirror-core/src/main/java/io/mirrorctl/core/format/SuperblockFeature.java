@@ -33,7 +33,8 @@ public enum SuperblockFeature {
   RAID0_LAYOUT(0x1000);
 
   /**
-   * The mask of all known features. An array must not be assembled if it has a feature bit outside this mask.
+   * The mask of all known features. An array must not be assembled if it has a feature bit outside
+   * this mask.
    */
   public static final int KNOWN =
       Arrays.stream(values()).mapToInt(SuperblockFeature::mask).reduce(0, (a, b) -> a | b);

@@ -126,7 +126,9 @@ record ValidatedBitmapSlotHeaders(
   }
 
   /**
-   * Returns whether the bitmap slots are at the same locations for both array sizes. If the locations match, a header may record either size. The header is then valid for the chunks that exist at both array sizes. A crash during a resize can leave headers with different sizes.
+   * Returns whether the bitmap slots are at the same locations for both array sizes. If the
+   * locations match, a header may record either size. The header is then valid for the chunks that
+   * exist at both array sizes. A crash during a resize can leave headers with different sizes.
    */
   private static boolean haveSameLayout(long sectors, long others, long chunkBytes) {
     return sectors == others

@@ -73,7 +73,8 @@ public record DiskFailureHistory(
   }
 
   /**
-   * Returns whether the disk is flapping, which means that it has become unreachable too often. Planned restarts and a full disk never count as flapping, because only timeouts stall clients.
+   * Returns whether the disk is flapping, which means that it has become unreachable too often.
+   * Planned restarts and a full disk never count as flapping, because only timeouts stall clients.
    */
   private boolean isFlapping() {
     return cause() == DiskFailureCause.UNREACHABLE && failureTimes.size() > MAX_RETURNS;
@@ -118,7 +119,9 @@ public record DiskFailureHistory(
   }
 
   /**
-   * Extends the range of event counts that this failure covers, up to the given count. An interrupted re-add may leave the given count on the disk, and the extended entry still matches that disk.
+   * Extends the range of event counts that this failure covers, up to the given count. An
+   * interrupted re-add may leave the given count on the disk, and the extended entry still matches
+   * that disk.
    */
   public DiskFailureHistory extendedTo(long events) {
     return with(failure.combinedWith(new DiskFailure(cause(), failure.before(), events)));

@@ -23,7 +23,9 @@ final class ChecksumComputeAction implements SyncThread.Action {
   static final String NAME = "checksums";
 
   /**
-   * How long this node computes checksums before it releases the cluster's resync permit. The limit gives other nodes a turn, because they cannot make this node release the permit merely to compute checksums.
+   * How long this node computes checksums before it releases the cluster's resync permit. The limit
+   * gives other nodes a turn, because they cannot make this node release the permit merely to
+   * compute checksums.
    */
   private static final long TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 

@@ -33,7 +33,11 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
   private int skipped;
 
   ResyncOrRebuildPass(
-      FullResyncPass pass, ClusterPort.Permit permit, SyncSpeedLimiter pace, SyncThread thread, Env env) {
+      FullResyncPass pass,
+      ClusterPort.Permit permit,
+      SyncSpeedLimiter pace,
+      SyncThread thread,
+      Env env) {
     this.pass = pass;
     this.permit = permit;
     this.windows = thread.windows(permit, pass::ahead);
@@ -108,7 +112,8 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
     if (unreadable != null) {
       throw new DeviceException(
           IoFailure.MEDIUM,
-          "%d chunks could not be read; the first error was: %s".formatted(skipped, unreadable.getMessage()),
+          "%d chunks could not be read; the first error was: %s"
+              .formatted(skipped, unreadable.getMessage()),
           unreadable);
     }
     return done;

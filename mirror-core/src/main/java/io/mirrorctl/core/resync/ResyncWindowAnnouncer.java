@@ -13,9 +13,15 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * An announcer that notifies other nodes of the resync windows of one sync action. A resync window is the range that this node is copying, and other nodes do not write in it. While the current window is being copied, the next window is announced in advance (decision 9).
+ * An announcer that notifies other nodes of the resync windows of one sync action. A resync window
+ * is the range that this node is copying, and other nodes do not write in it. While the current
+ * window is being copied, the next window is announced in advance (decision 9).
  *
- * <p>Contract: other nodes do not write in the ranges that {@link #enter} returns, until the next call to the announcer. The contract holds even if the advance announcement of the window failed or named different ranges. When this node enters a window, a background task starts the advance announcement of the next window. Every later announcement waits for the advance announcement, so at most one announcement is in flight.
+ * <p>Contract: other nodes do not write in the ranges that {@link #enter} returns, until the next
+ * call to the announcer. The contract holds even if the advance announcement of the window failed
+ * or named different ranges. When this node enters a window, a background task starts the advance
+ * announcement of the next window. Every later announcement waits for the advance announcement, so
+ * at most one announcement is in flight.
  *
  * <p>Threading: confined to one thread.
  */
@@ -65,9 +71,7 @@ sealed interface ResyncWindowAnnouncer {
     public void leave() {}
   }
 
-  /**
-   * The announcer for an array that is shared with other nodes.
-   */
+  /** The announcer for an array that is shared with other nodes. */
   final class Announced implements ResyncWindowAnnouncer {
     /**
      * The minimum length of a throttling pause. Shorter pauses are skipped, because each pause
@@ -95,9 +99,7 @@ sealed interface ResyncWindowAnnouncer {
     private long enteredAt;
     private long copied;
 
-    /**
-     * Whether each resync window follows the previous one without a pause.
-     */
+    /** Whether each resync window follows the previous one without a pause. */
     private boolean consecutive = true;
 
     /**

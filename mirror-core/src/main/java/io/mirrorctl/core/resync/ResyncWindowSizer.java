@@ -3,9 +3,14 @@ package io.mirrorctl.core.resync;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A controller that chooses the size of resync windows. The goal is that a window delays a write by at most {@link #BOUND_NANOS}. Each window is announced when the resync starts to copy the previous window. An announced window blocks other nodes' writes until the resync moves past it. In the worst case, a write waits for one announcement and for two windows to be copied.
+ * A controller that chooses the size of resync windows. The goal is that a window delays a write by
+ * at most {@link #BOUND_NANOS}. Each window is announced when the resync starts to copy the
+ * previous window. An announced window blocks other nodes' writes until the resync moves past it.
+ * In the worst case, a write waits for one announcement and for two windows to be copied.
  *
- * <p>Each window gets at least a quarter of {@code BOUND_NANOS} for copying, so that announcements do not take nearly all of the time. A write can be delayed beyond {@code BOUND_NANOS} if an announcement takes more than half of that time.
+ * <p>Each window gets at least a quarter of {@code BOUND_NANOS} for copying, so that announcements
+ * do not take nearly all of the time. A write can be delayed beyond {@code BOUND_NANOS} if an
+ * announcement takes more than half of that time.
  *
  * <p>Threading: confined to one thread.
  */

@@ -159,6 +159,7 @@ public final class SyncThread implements AutoCloseable {
 
   /**
    * Starts a {@link #scrub} that saves its progress on the member disks.
+   *
    * @param sector 0, or the result of {@link Scrubbing#resumePosition}
    */
   public CompletableFuture<ScrubReport> scrubFrom(long sector, Scrubbing.Correction correction)

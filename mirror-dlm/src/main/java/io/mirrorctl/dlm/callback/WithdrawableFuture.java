@@ -9,9 +9,11 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A future that the lock manager returns to an application. If the application abandons the future, the request is withdrawn. A request either delivers its result or is withdrawn, but never both.
+ * A future that the lock manager returns to an application. If the application abandons the future,
+ * the request is withdrawn. A request either delivers its result or is withdrawn, but never both.
  *
- * <p>The withdrawal starts before the future completes. Callbacks on the future therefore run too late to delay the withdrawal or to submit a new request ahead of it.
+ * <p>The withdrawal starts before the future completes. Callbacks on the future therefore run too
+ * late to delay the withdrawal or to submit a new request ahead of it.
  */
 final class WithdrawableFuture<T> extends CompletableFuture<T> {
   private final Callbacks callbacks;

@@ -18,16 +18,22 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
- * This node's access to the array's token, a cluster-wide lock. A node must hold the token to change the array. No broadcast message arrives while this node holds the token. The token also keeps other nodes from joining, leaving, changing the members or taking over a slot.
+ * This node's access to the array's token, a cluster-wide lock. A node must hold the token to
+ * change the array. No broadcast message arrives while this node holds the token. The token also
+ * keeps other nodes from joining, leaving, changing the members or taking over a slot.
  *
- * <p>Threads of this node share the token if they need it concurrently. The token must be shared because one thread may be waiting for another thread to change the members. Only one thread at a time may change the members; {@link Held#changing} enforces this rule.
+ * <p>Threads of this node share the token if they need it concurrently. The token must be shared
+ * because one thread may be waiting for another thread to change the members. Only one thread at a
+ * time may change the members; {@link Held#changing} enforces this rule.
  *
  * <p>Threading: may be called from any thread except the event loop; all methods may block.
  */
 final class ArrayChangeClusterLock {
 
   /**
-   * A source that reports which other nodes use the array. This node checks which nodes use the array when it acquires the array's token lock. The set of nodes cannot change until the token lock is released.
+   * A source that reports which other nodes use the array. This node checks which nodes use the
+   * array when it acquires the array's token lock. The set of nodes cannot change until the token
+   * lock is released.
    */
   interface Others {
     /** Returns the slots of the other nodes that have the array in use. */
@@ -79,7 +85,8 @@ final class ArrayChangeClusterLock {
   }
 
   /**
-   * Returns the slots of the other nodes that are using the array. Returns null if this node does not hold the array's {@code token} lock.
+   * Returns the slots of the other nodes that are using the array. Returns null if this node does
+   * not hold the array's {@code token} lock.
    */
   Set<Integer> known() {
     return known;
@@ -186,7 +193,8 @@ final class ArrayChangeClusterLock {
     }
 
     /**
-     * Sends a final message to all nodes. After this call, the caller must close this handle without sending another message.
+     * Sends a final message to all nodes. After this call, the caller must close this handle
+     * without sending another message.
      */
     void finish(ClusterMessage message) throws IOException {
       lock.lock();

@@ -34,7 +34,8 @@ final class ArrayIoLease implements IoLease {
   }
 
   /**
-   * Returns a lease for callers that only read. Reads change nothing, so the node never waits for a read under this lease to complete.
+   * Returns a lease for callers that only read. Reads change nothing, so the node never waits for a
+   * read under this lease to complete.
    */
   IoLease readOnly() {
     return new IoLease() {

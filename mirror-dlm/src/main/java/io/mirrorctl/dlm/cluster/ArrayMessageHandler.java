@@ -38,9 +38,12 @@ import java.util.function.Consumer;
 import java.util.stream.Collectors;
 
 /**
- * The handler that updates the array when other nodes send messages, join or leave. The handler processes one event at a time, on threads that may block.
+ * The handler that updates the array when other nodes send messages, join or leave. The handler
+ * processes one event at a time, on threads that may block.
  *
- * <p>Known limitation: while another node is waiting for this node's answer, this node cannot mark a disk as failed if no other node has lost that disk's server. A node in this situation keeps waiting for the disk server and is ejected after 35 s.
+ * <p>Known limitation: while another node is waiting for this node's answer, this node cannot mark
+ * a disk as failed if no other node has lost that disk's server. A node in this situation keeps
+ * waiting for the disk server and is ejected after 35 s.
  */
 final class ArrayMessageHandler implements MessageListener {
   private static final System.Logger LOG = DlmLogger.of(ArrayMessageHandler.class);
@@ -81,7 +84,9 @@ final class ArrayMessageHandler implements MessageListener {
   private volatile boolean halted;
 
   /**
-   * Whether another node has completed a change of members since this node closed the array. A completed change of members informs all nodes that this node's writes may have missed a member. Accessed only on the sequential executor.
+   * Whether another node has completed a change of members since this node closed the array. A
+   * completed change of members informs all nodes that this node's writes may have missed a member.
+   * Accessed only on the sequential executor.
    */
   private boolean told;
 
@@ -270,7 +275,9 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * Handles a mandatory message ({@link ClusterMessage.Fact}) that this node cannot apply. A mandatory message cannot be refused. The node can abandon the array instead of applying the message, because its I/O is suspended and nothing is in flight.
+   * Handles a mandatory message ({@link ClusterMessage.Fact}) that this node cannot apply. A
+   * mandatory message cannot be refused. The node can abandon the array instead of applying the
+   * message, because its I/O is suspended and nothing is in flight.
    */
   private Answer onApplyFailure(String reason) {
     if (paths.areChecked()) {

@@ -22,7 +22,8 @@ import java.util.Locale;
  */
 record BitmapSlotLockValueBlock(boolean active, List<SectorRange> windows) {
   /**
-   * The value block for a slot that is free, or whose node has not assembled the array yet. The block consists of 64 zero bytes.
+   * The value block for a slot that is free, or whose node has not assembled the array yet. The
+   * block consists of 64 zero bytes.
    */
   static final BitmapSlotLockValueBlock EMPTY = new BitmapSlotLockValueBlock(false, List.of());
 

@@ -20,7 +20,11 @@ import java.util.regex.Pattern;
 /**
  * The codec and handler for the cluster proposals about checksums; see docs/reference/formats.md.
  *
- * <p>The proposals are sent as {@link Application} messages, because earlier releases can decode and refuse that message type. A new message type would be unsafe, because a node may have to deliver a message on behalf of a dead sender. A node of an earlier release would halt if it had to deliver a message of an unknown type. The reply to a query is encoded as a refusal, because only a refusal can carry data.
+ * <p>The proposals are sent as {@link Application} messages, because earlier releases can decode
+ * and refuse that message type. A new message type would be unsafe, because a node may have to
+ * deliver a message on behalf of a dead sender. A node of an earlier release would halt if it had
+ * to deliver a message of an unknown type. The reply to a query is encoded as a refusal, because
+ * only a refusal can carry data.
  */
 final class ChecksumMessages {
   /**

@@ -239,14 +239,18 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Returns whether the array has stopped on this node without losing client writes. Client writes are safe if they are all on stable storage. Client writes are also safe if the disks have lost no data so far and remain in use by other nodes.
+   * Returns whether the array has stopped on this node without losing client writes. Client writes
+   * are safe if they are all on stable storage. Client writes are also safe if the disks have lost
+   * no data so far and remain in use by other nodes.
    */
   public boolean hasKeptAll() {
     return lost.isDone() ? !array().hasLost() : array().hasKeptAll();
   }
 
   /**
-   * Returns a future that completes if this node abandons the array after losing its path to a member. The node abandons the array only if other nodes can still reach the member. After the future completes, requests fail, but the caller must still call {@link #stop stop}.
+   * Returns a future that completes if this node abandons the array after losing its path to a
+   * member. The node abandons the array only if other nodes can still reach the member. After the
+   * future completes, requests fail, but the caller must still call {@link #stop stop}.
    */
   public CompletableFuture<DiskPathLossReason> lost() {
     return lost.copy();
@@ -355,7 +359,10 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Waits until failed disks have completed this node's outstanding writes. Without this wait, an old write could take effect after the disk has been re-added. As long as this node keeps its slot, the other nodes must consult it before they reuse a failed disk. The interrupt status is preserved.
+   * Waits until failed disks have completed this node's outstanding writes. Without this wait, an
+   * old write could take effect after the disk has been re-added. As long as this node keeps its
+   * slot, the other nodes must consult it before they reuse a failed disk. The interrupt status is
+   * preserved.
    */
   private void awaitWrites() {
     diskWithOutstandingWrites = parts.control().diskWithOutstandingRequests();
@@ -396,7 +403,10 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Abandons the array on this node and begins to stop it. All I/O of the array has ended when this method returns. The caller must hold the array's {@code token} lock, or another node must have suspended this node's I/O. Without the lock or the suspension, the other nodes could miss this node's departure or keep waiting for this node.
+   * Abandons the array on this node and begins to stop it. All I/O of the array has ended when this
+   * method returns. The caller must hold the array's {@code token} lock, or another node must have
+   * suspended this node's I/O. Without the lock or the suspension, the other nodes could miss this
+   * node's departure or keep waiting for this node.
    */
   void abandon(DiskPathFailureCheck.Loss loss) {
     Optional<String> disk =
@@ -459,7 +469,10 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Waits for the I/O margin, which is the time that the storage may need to complete outstanding requests. The cluster also waits for the I/O margin after a lease expires. The wait is needed because requests on a broken path may still be executed. If the disk behind a disk server takes longer than the I/O margin, late requests can overwrite newer writes.
+   * Waits for the I/O margin, which is the time that the storage may need to complete outstanding
+   * requests. The cluster also waits for the I/O margin after a lease expires. The wait is needed
+   * because requests on a broken path may still be executed. If the disk behind a disk server takes
+   * longer than the I/O margin, late requests can overwrite newer writes.
    */
   private void awaitMargin() {
     try {

@@ -20,9 +20,12 @@ import java.util.OptionalInt;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The component that coordinates an array's checksums with the other nodes; see docs/protocols/checksums.md.
+ * The component that coordinates an array's checksums with the other nodes; see
+ * docs/protocols/checksums.md.
  *
- * <p>A lockspace setting prevents nodes from joining if they would write without maintaining checksums. While the checksum configuration is being changed, the lockspace setting keeps all new nodes out. A node that joined during a change would miss the message that proposes the change.
+ * <p>A lockspace setting prevents nodes from joining if they would write without maintaining
+ * checksums. While the checksum configuration is being changed, the lockspace setting keeps all new
+ * nodes out. A node that joined during a change would miss the message that proposes the change.
  *
  * <p>Threading: any thread except the event loop. All methods block.
  */
@@ -44,7 +47,8 @@ final class ClusterChecksumCoordinator {
   private final Env env;
 
   /**
-   * The lock that serializes updates of the lockspace setting. The array's {@code token} lock is not enough to serialize the updates, because several local threads can share it.
+   * The lock that serializes updates of the lockspace setting. The array's {@code token} lock is
+   * not enough to serialize the updates, because several local threads can share it.
    */
   private final ReentrantLock updating = new ReentrantLock();
 
@@ -192,7 +196,9 @@ final class ClusterChecksumCoordinator {
       changing = isChanging;
 
       Optional<String> text =
-          changing ? DlmClusterCoordinator.text(RedoUse.CHANGING) : setting(array.checksums().isEnabled());
+          changing
+              ? DlmClusterCoordinator.text(RedoUse.CHANGING)
+              : setting(array.checksums().isEnabled());
       if (!Await.done(lockspace.redefine(SETTING, text), "updating the checksum setting")) {
         throw new IOException("this node has left the array");
       }

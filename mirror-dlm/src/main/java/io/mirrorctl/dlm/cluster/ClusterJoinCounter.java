@@ -17,7 +17,10 @@ import java.util.TreeSet;
 import java.util.function.UnaryOperator;
 
 /**
- * A counter of how often nodes have joined the cluster. A join is counted only if the joining node maintains the {@link InSyncDisksRecord}. Incarnation numbers are consecutive, so the counter can detect joins that it has missed. A missed join may come from a node that runs an earlier release. Earlier releases can change an array's members without updating the record of in-sync disks.
+ * A counter of how often nodes have joined the cluster. A join is counted only if the joining node
+ * maintains the {@link InSyncDisksRecord}. Incarnation numbers are consecutive, so the counter can
+ * detect joins that it has missed. A missed join may come from a node that runs an earlier release.
+ * Earlier releases can change an array's members without updating the record of in-sync disks.
  *
  * <p>Threading: any thread except the event loop. Methods block while ZooKeeper is unreachable.
  */
@@ -43,7 +46,8 @@ final class ClusterJoinCounter {
     }
 
     /**
-     * Decodes a node's stored join count. A damaged entry is treated as empty, as if the node had joined only with an earlier release.
+     * Decodes a node's stored join count. A damaged entry is treated as empty, as if the node had
+     * joined only with an earlier release.
      */
     static Account decode(ClusterTextRecord stored) {
       try {
@@ -88,7 +92,8 @@ final class ClusterJoinCounter {
   }
 
   /**
-   * Excludes a node from the vote on whether an array may start degraded. The exclusion ends when the node joins the cluster again.
+   * Excludes a node from the vote on whether an array may start degraded. The exclusion ends when
+   * the node joins the cluster again.
    */
   void retire(int node) throws IOException {
     update(node, old -> new Account(old.joins(), old.incarnation(), true));

@@ -54,7 +54,8 @@ public final class ClusterNode implements AutoCloseable {
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
   /**
-   * A listener for the node's events. The listener's methods are called on the node's event loop and must not block.
+   * A listener for the node's events. The listener's methods are called on the node's event loop
+   * and must not block.
    */
   public interface Listener {
     /** Called when another node is up. */
@@ -125,15 +126,19 @@ public final class ClusterNode implements AutoCloseable {
    */
   public record Judges(Arbiter arbiter, FenceAgent fence) {
     /**
-     * The configuration with no arbiter and no fence agent. Once the leases of the dead nodes have expired, every node that still has a ZooKeeper session keeps running.
+     * The configuration with no arbiter and no fence agent. Once the leases of the dead nodes have
+     * expired, every node that still has a ZooKeeper session keeps running.
      */
     public static final Judges NONE = new Judges(Arbiter.zooKeeperMajority(), FenceAgent.none());
   }
 
   /**
    * Settings that determine how the cluster's record of in-sync disks is used when an array starts.
+   *
    * @param witness stores this node's copy of the record
-   * @param needsProof whether {@link ArrayOptions#run} takes effect only if a {@link DegradedStartSafetyCheck} passes. The check is needed when the degraded start is automatic rather than requested by an operator
+   * @param needsProof whether {@link ArrayOptions#run} takes effect only if a {@link
+   *     DegradedStartSafetyCheck} passes. The check is needed when the degraded start is automatic
+   *     rather than requested by an operator
    */
   public record Start(LocalInSyncRecordStore witness, boolean needsProof) {}
 
@@ -315,7 +320,8 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Returns a future that completes when this incarnation has ended and its requests can no longer take effect. The guarantee also covers requests to disks that did not respond.
+   * Returns a future that completes when this incarnation has ended and its requests can no longer
+   * take effect. The guarantee also covers requests to disks that did not respond.
    */
   public CompletableFuture<Void> silent() {
     return gate.quiescent().copy();
@@ -374,7 +380,10 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Prepares for a shutdown of the host: stops all arrays and stops participating in cluster membership changes (regroups). The other nodes list this node as stopping until {@link #close} is called. When this node later exits, the other nodes treat the exit as a clean departure.
+   * Prepares for a shutdown of the host: stops all arrays and stops participating in cluster
+   * membership changes (regroups). The other nodes list this node as stopping until {@link #close}
+   * is called. When this node later exits, the other nodes treat the exit as a clean departure.
+   *
    * @throws IOException if an array or the membership was not stopped cleanly
    */
   public void shutdown() throws IOException {

@@ -24,19 +24,29 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 
 /**
- * This node's lock on one range of an array. The lock is held in protected read (PR) mode for reading and in protected write (PW) mode for writing. The node keeps the lock until another node requests it.
+ * This node's lock on one range of an array. The lock is held in protected read (PR) mode for
+ * reading and in protected write (PW) mode for writing. The node keeps the lock until another node
+ * requests it.
  *
- * <p>Contract: between {@link #enter} and {@link #exit}, no other node writes to the range. While this node holds the lock for writing, no other node reads the range. When the lock is granted, all waiting threads enter the range before this node releases the lock again. A newly arriving thread queues behind any other node that is already waiting for the lock.
+ * <p>Contract: between {@link #enter} and {@link #exit}, no other node writes to the range. While
+ * this node holds the lock for writing, no other node reads the range. When the lock is granted,
+ * all waiting threads enter the range before this node releases the lock again. A newly arriving
+ * thread queues behind any other node that is already waiting for the lock.
  *
- * <p>When the lock is granted, the range may contain an atomic write that a dead node left unfinished. Threads enter the range only after any unfinished atomic write has been recovered. A pending recovery does not stop this node from releasing the lock when another node requests it.
+ * <p>When the lock is granted, the range may contain an atomic write that a dead node left
+ * unfinished. Threads enter the range only after any unfinished atomic write has been recovered. A
+ * pending recovery does not stop this node from releasing the lock when another node requests it.
  *
- * <p>The lock is never upgraded from PR to PW; it is released and requested again. If locks were upgraded, two readers on different nodes would deadlock when both wanted to write. Lock upgrades could also starve a third node, because conversions overtake waiting requests.
+ * <p>The lock is never upgraded from PR to PW; it is released and requested again. If locks were
+ * upgraded, two readers on different nodes would deadlock when both wanted to write. Lock upgrades
+ * could also starve a third node, because conversions overtake waiting requests.
  *
  * <p>Threading: may be called from any thread except the event loop.
  */
 final class ClusterRangeLock {
   /**
-   * The cost of handing a range over to another node, in points. Costs are measured in points: executing one small request for another node costs one point.
+   * The cost of handing a range over to another node, in points. Costs are measured in points:
+   * executing one small request for another node costs one point.
    */
   private static final int MAX_POINTS = 64;
 
@@ -62,15 +72,15 @@ final class ClusterRangeLock {
   /** The mode of the lock request in progress. */
   private Optional<LockMode> requested = Optional.empty();
 
-  /**
-   * The highest lock mode requested by any node that is queued ahead of this node.
-   */
+  /** The highest lock mode requested by any node that is queued ahead of this node. */
   private Optional<LockMode> asked = Optional.empty();
 
   private int inside;
 
   /**
-   * The total cost of the requests that this node has executed for other nodes since acquiring the range. The cost is measured in points, and one small request costs one point. Requests from this node's own clients reduce the total, but never below zero.
+   * The total cost of the requests that this node has executed for other nodes since acquiring the
+   * range. The cost is measured in points, and one small request costs one point. Requests from
+   * this node's own clients reduce the total, but never below zero.
    */
   private long points;
 

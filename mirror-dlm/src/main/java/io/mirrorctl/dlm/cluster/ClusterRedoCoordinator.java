@@ -8,7 +8,9 @@ import java.io.IOException;
 
 /**
  * A coordinator through which the nodes agree on whether a clustered array has a redo area.
- * @param takeover recovers the unfinished writes of nodes that have died or stopped, as far as currently possible
+ *
+ * @param takeover recovers the unfinished writes of nodes that have died or stopped, as far as
+ *     currently possible
  */
 record ClusterRedoCoordinator(
     Lockspace lockspace, PendingTakeoverCounter deaths, Runnable takeover) {

@@ -25,7 +25,11 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The source of permits to copy data between members. While this node holds a permit, no other node copies data. A permit also lets the node announce the ranges that it is copying (docs/protocols/array.md, Copying). A resync holds the lock named {@code resync} in PW mode, and the repair of a read error holds that lock in EX mode. When a resyncing node blocks an EX request, it therefore knows that a repair is waiting.
+ * The source of permits to copy data between members. While this node holds a permit, no other node
+ * copies data. A permit also lets the node announce the ranges that it is copying
+ * (docs/protocols/array.md, Copying). A resync holds the lock named {@code resync} in PW mode, and
+ * the repair of a read error holds that lock in EX mode. When a resyncing node blocks an EX
+ * request, it therefore knows that a repair is waiting.
  *
  * <p>Threading: may be called from any thread except the event loop.
  */

@@ -177,7 +177,8 @@ final class ClusteredArrayJoiner {
   }
 
   /**
-   * Leaves the lockspace. This method waits until the departure is complete, because the same incarnation of the node may join again.
+   * Leaves the lockspace. This method waits until the departure is complete, because the same
+   * incarnation of the node may join again.
    */
   private void leave() {
     try {
@@ -421,7 +422,10 @@ final class ClusteredArrayJoiner {
   }
 
   /**
-   * Asks the other nodes to rewrite their metadata. An earlier incarnation of this node may have completed writes after its lease expired. Writes that completed after the lease expired may have overwritten newer bitmap slots and superblocks. The other nodes still have the correct metadata in memory.
+   * Asks the other nodes to rewrite their metadata. An earlier incarnation of this node may have
+   * completed writes after its lease expired. Writes that completed after the lease expired may
+   * have overwritten newer bitmap slots and superblocks. The other nodes still have the correct
+   * metadata in memory.
    */
   private void repairMetadata(
       DlmClusterCoordinator port, BitmapSlotLocks.Snapshot seen, ArrayChangeClusterLock.Held held)
@@ -441,7 +445,8 @@ final class ClusteredArrayJoiner {
     var _ = held.send(new ClusterMessage.Rewrite(first.get()));
     LOG.log(
         Level.WARNING,
-        "{0}: delayed writes of this node may have damaged the metadata, so the other" + " nodes have rewritten it",
+        "{0}: delayed writes of this node may have damaged the metadata, so the other"
+            + " nodes have rewritten it",
         name);
   }
 

@@ -21,7 +21,12 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The procedure that recovers the state that dead nodes leave behind (docs/protocols/array.md, Deaths). A dead node can leave an incomplete change of members, and dirty bits in its bitmap slot. Every surviving node attempts the takeover. The first survivor to acquire the array's {@code token} lock performs the takeover, and the others find it already done. The survivor holds the {@code token} lock throughout the takeover, so that member changes and joining nodes cannot interfere.
+ * The procedure that recovers the state that dead nodes leave behind (docs/protocols/array.md,
+ * Deaths). A dead node can leave an incomplete change of members, and dirty bits in its bitmap
+ * slot. Every surviving node attempts the takeover. The first survivor to acquire the array's
+ * {@code token} lock performs the takeover, and the others find it already done. The survivor holds
+ * the {@code token} lock throughout the takeover, so that member changes and joining nodes cannot
+ * interfere.
  */
 final class DeadNodeTakeover {
   private static final System.Logger LOG = DlmLogger.of(DeadNodeTakeover.class);
@@ -80,7 +85,8 @@ final class DeadNodeTakeover {
   }
 
   /**
-   * Performs all pending takeovers. This method returns when the takeovers are complete, or when it finds that they cannot be completed yet.
+   * Performs all pending takeovers. This method returns when the takeovers are complete, or when it
+   * finds that they cannot be completed yet.
    */
   void finish() {
     if (!slots.waiting().isEmpty()) {
@@ -164,7 +170,8 @@ final class DeadNodeTakeover {
   }
 
   /**
-   * Frees all slots that are waiting for a takeover. This node already adopted the bitmap bits of the waiting slots when it assembled the array.
+   * Frees all slots that are waiting for a takeover. This node already adopted the bitmap bits of
+   * the waiting slots when it assembled the array.
    */
   void freeAll() throws IOException {
     for (Map.Entry<Integer, SlotState.NeedsTakeover> gone : slots.waiting().entrySet()) {

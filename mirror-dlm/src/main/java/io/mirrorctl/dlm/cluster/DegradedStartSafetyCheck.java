@@ -15,9 +15,23 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * A check that an array's {@link InSyncDisksRecord} is complete. If the record is complete, the array may start degraded without an operator's consent. A disk can be out of date even if its superblock matches the record. For example, another program may have failed that disk and written to the others without updating the record. The check covers three cases: <ul> <li>The {@link ClusterJoinCounter} detects whether a node of an earlier release has joined the cluster. <li>A vote detects whether ZooKeeper was restored from a backup. Each node votes by publishing its own {@linkplain LocalInSyncRecordStore copy} of the record. A majority of the nodes' copies must confirm the record in ZooKeeper, and no copy may be newer. <li>Once an operator has stopped the array, the array is assumed to have been used outside the cluster. </ul>
+ * A check that an array's {@link InSyncDisksRecord} is complete. If the record is complete, the
+ * array may start degraded without an operator's consent. A disk can be out of date even if its
+ * superblock matches the record. For example, another program may have failed that disk and written
+ * to the others without updating the record. The check covers three cases:
  *
- * <p>Threading: any thread except the event loop. Methods block as long as ZooKeeper is unreachable.
+ * <ul>
+ *   <li>The {@link ClusterJoinCounter} detects whether a node of an earlier release has joined the
+ *       cluster.
+ *   <li>A vote detects whether ZooKeeper was restored from a backup. Each node votes by publishing
+ *       its own {@linkplain LocalInSyncRecordStore copy} of the record. A majority of the nodes'
+ *       copies must confirm the record in ZooKeeper, and no copy may be newer.
+ *   <li>Once an operator has stopped the array, the array is assumed to have been used outside the
+ *       cluster.
+ * </ul>
+ *
+ * <p>Threading: any thread except the event loop. Methods block as long as ZooKeeper is
+ * unreachable.
  */
 public final class DegradedStartSafetyCheck {
   private static final String WHAT = "exchanging votes on the in-sync disks";
@@ -95,7 +109,8 @@ public final class DegradedStartSafetyCheck {
   }
 
   /**
-   * Returns a node's vote, which is the list of in-sync disks that the node has published. Votes of past incarnations are ignored, because they could come from a restored ZooKeeper backup.
+   * Returns a node's vote, which is the list of in-sync disks that the node has published. Votes of
+   * past incarnations are ignored, because they could come from a restored ZooKeeper backup.
    */
   private Optional<InSyncMembers> voteOf(int voter) throws IOException {
     String text =

@@ -25,11 +25,16 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
 
 /**
- * A check that distinguishes a failed disk from a failure of this node's path to the disk. If only the path has failed, this node stops using the array, and the other nodes keep using the member (docs/protocols/array.md, A lost path). The last node of an array has no other node to ask, and therefore never leaves the array.
+ * A check that distinguishes a failed disk from a failure of this node's path to the disk. If only
+ * the path has failed, this node stops using the array, and the other nodes keep using the member
+ * (docs/protocols/array.md, A lost path). The last node of an array has no other node to ask, and
+ * therefore never leaves the array.
  *
- * <p>The check misses a path that passes the probes and then fails while this node writes the superblocks. If the check misses a path failure, the member is marked as failed on all nodes.
+ * <p>The check misses a path that passes the probes and then fails while this node writes the
+ * superblocks. If the check misses a path failure, the member is marked as failed on all nodes.
  *
- * <p>Threading: may be called from any thread except the event loop. Methods block, but not for much longer than the probe timeout.
+ * <p>Threading: may be called from any thread except the event loop. Methods block, but not for
+ * much longer than the probe timeout.
  */
 final class DiskPathFailureCheck {
   /**
@@ -239,7 +244,8 @@ final class DiskPathFailureCheck {
       if (array.withAbandonedWrites().contains(number) && array.canDoWithout(Set.of(number))) {
         LOG.log(
             Level.WARNING,
-            "this node cannot leave the array yet, because it still has writes in flight" + " to member {0}",
+            "this node cannot leave the array yet, because it still has writes in flight"
+                + " to member {0}",
             number);
         return true;
       }
@@ -266,7 +272,9 @@ final class DiskPathFailureCheck {
   }
 
   /**
-   * Returns the reason why a member counts as unreachable, or empty if it counts as reachable. A timeout counts as a failure only if there are other signs of failure, because the disk may merely be slow.
+   * Returns the reason why a member counts as unreachable, or empty if it counts as reachable. A
+   * timeout counts as a failure only if there are other signs of failure, because the disk may
+   * merely be slow.
    */
   private static Optional<String> cause(Reachability reach, boolean doubtful) {
     return switch (reach) {

@@ -16,7 +16,10 @@ import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * Determines why no in-sync member could execute a client's request on this node. If this node has lost its paths to the disks, the node abandons the array. The node can abandon the array only after all its requests to the members have returned. If requests to the members hang, the node halts after 35 s.
+ * Determines why no in-sync member could execute a client's request on this node. If this node has
+ * lost its paths to the disks, the node abandons the array. The node can abandon the array only
+ * after all its requests to the members have returned. If requests to the members hang, the node
+ * halts after 35 s.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -80,7 +83,8 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Determines whether this node, another node or no node may be able to execute the failed requests. The result covers the requests that failed before this call.
+   * Determines whether this node, another node or no node may be able to execute the failed
+   * requests. The result covers the requests that failed before this call.
    */
   CompletableFuture<Outlook> diagnose() {
     if (!paths.areChecked() || isLost()) {
@@ -153,7 +157,8 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Records the end of a probe. If another probe is queued and can reuse this result, returns that probe's future.
+   * Records the end of a probe. If another probe is queued and can reuse this result, returns that
+   * probe's future.
    */
   private synchronized Optional<CompletableFuture<Outlook>> ended(Optional<Outlook> told) {
     busy = false;
@@ -194,7 +199,10 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Returns whether clients should retry requests that failed during a brief disk outage. Retries are allowed for only a minute. Without a time limit, a request that itself causes the outage would be retried forever. After a minute without retries, a new failure is assumed to have a different cause.
+   * Returns whether clients should retry requests that failed during a brief disk outage. Retries
+   * are allowed for only a minute. Without a time limit, a request that itself causes the outage
+   * would be retried forever. After a minute without retries, a new failure is assumed to have a
+   * different cause.
    */
   private synchronized boolean mayRetry() {
     long now = env.millis();
@@ -221,7 +229,8 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * The prospects of a request that has failed on this node. Each constant states which nodes may still be able to execute the request.
+   * The prospects of a request that has failed on this node. Each constant states which nodes may
+   * still be able to execute the request.
    */
   enum Outlook {
     /** No node can execute the request, because the disks have responded and rejected it. */
@@ -232,7 +241,8 @@ final class DiskPathFailureDiagnoser {
      */
     LATER,
     /**
-     * A retry of the request may succeed, on this node or on another node. Either the paths to the disks were lost only briefly, or the cause of the failure is unknown.
+     * A retry of the request may succeed, on this node or on another node. Either the paths to the
+     * disks were lost only briefly, or the cause of the failure is unknown.
      */
     AGAIN,
     /**

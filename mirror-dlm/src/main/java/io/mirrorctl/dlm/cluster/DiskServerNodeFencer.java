@@ -78,8 +78,12 @@ final class DiskServerNodeFencer {
   }
 
   /**
-   * Fences an incarnation of a node. Each disk applies the fence before it executes any request that this node sends after the call. A disk that has applied the fence rejects the fenced node's requests.
-   * @throws IOException if the fence is not yet guaranteed on every disk; the message names the affected disks
+   * Fences an incarnation of a node. Each disk applies the fence before it executes any request
+   * that this node sends after the call. A disk that has applied the fence rejects the fenced
+   * node's requests.
+   *
+   * @throws IOException if the fence is not yet guaranteed on every disk; the message names the
+   *     affected disks
    */
   void fence(Incarnation victim) throws IOException {
     fence(Map.of(victim.node(), victim.number()), victim.toString());
@@ -108,7 +112,9 @@ final class DiskServerNodeFencer {
   }
 
   /**
-   * Fences every node incarnation that has ended, including those that were fenced before. An earlier fence may have missed an unreachable disk, and the node that should retry that fence may have left the cluster.
+   * Fences every node incarnation that has ended, including those that were fenced before. An
+   * earlier fence may have missed an unreachable disk, and the node that should retry that fence
+   * may have left the cluster.
    */
   void fenceEndedIncarnations() throws IOException {
     awaitView();

@@ -24,7 +24,8 @@ import java.util.Set;
  */
 final class DlmClusterCoordinator implements ClusterPort {
   /**
-   * The name of the lockspace setting for {@link #redo}. Nodes that do not support the redo area omit this setting.
+   * The name of the lockspace setting for {@link #redo}. Nodes that do not support the redo area
+   * omit this setting.
    */
   static final String REDO = "atomic writes";
 
@@ -93,7 +94,8 @@ final class DlmClusterCoordinator implements ClusterPort {
   }
 
   /**
-   * Returns the slots of the other nodes. If this node does not hold the array's token lock, the result also covers nodes that are about to use the array.
+   * Returns the slots of the other nodes. If this node does not hold the array's token lock, the
+   * result also covers nodes that are about to use the array.
    */
   @Override
   public Set<Integer> otherSlots() {

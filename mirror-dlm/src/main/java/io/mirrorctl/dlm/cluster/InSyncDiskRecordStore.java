@@ -23,11 +23,15 @@ import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 
 /**
- * A store that keeps the {@link InSyncDisksRecord} of one array in ZooKeeper. The store prevents the array from starting from stale disks.
+ * A store that keeps the {@link InSyncDisksRecord} of one array in ZooKeeper. The store prevents
+ * the array from starting from stale disks.
  *
- * <p>A caller must either hold the array's token lock or be handling a message from the node that holds it. The token lock guarantees that the caller's ZooKeeper session has seen every earlier update of the record.
+ * <p>A caller must either hold the array's token lock or be handling a message from the node that
+ * holds it. The token lock guarantees that the caller's ZooKeeper session has seen every earlier
+ * update of the record.
  *
- * <p>Threading: any thread except the event loop. All methods block for as long as ZooKeeper is unreachable, and fail when the session ends.
+ * <p>Threading: any thread except the event loop. All methods block for as long as ZooKeeper is
+ * unreachable, and fail when the session ends.
  */
 final class InSyncDiskRecordStore {
   private static final System.Logger LOG = DlmLogger.of(InSyncDiskRecordStore.class);

@@ -15,12 +15,20 @@ import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
- * The cluster's record of which disks hold the current data of an array. Nothing is written to a failed disk, so the disk's own superblock cannot show that the disk is stale.
+ * The cluster's record of which disks hold the current data of an array. Nothing is written to a
+ * failed disk, so the disk's own superblock cannot show that the disk is stale.
  *
- * <p>The record itself may be out of date. Earlier releases and Linux do not update the record, and ZooKeeper may have been restored from a backup. A disk that the record lists as dropped counts as stale only if it was not re-added later. The disk's event count shows whether the disk was re-added. Because the record may be out of date, only {@link DegradedStartSafetyCheck} can conclude that a disk is current.
- * @param dropped the disks that are no longer in sync, oldest first. Each disk maps to the last event count at which the disk was in sync
+ * <p>The record itself may be out of date. Earlier releases and Linux do not update the record, and
+ * ZooKeeper may have been restored from a backup. A disk that the record lists as dropped counts as
+ * stale only if it was not re-added later. The disk's event count shows whether the disk was
+ * re-added. Because the record may be out of date, only {@link DegradedStartSafetyCheck} can
+ * conclude that a disk is current.
+ *
+ * @param dropped the disks that are no longer in sync, oldest first. Each disk maps to the last
+ *     event count at which the disk was in sync
  * @param since the event count at which the set of in-sync members last changed
- * @param seal the number of cluster joins that the {@link ClusterJoinCounter} had missed, as of the last time that the record was known to be complete. Empty if the record may be incomplete
+ * @param seal the number of cluster joins that the {@link ClusterJoinCounter} had missed, as of the
+ *     last time that the record was known to be complete. Empty if the record may be incomplete
  */
 record InSyncDisksRecord(
     InSyncMembers members, ImmutableMap<UUID, Long> dropped, long since, OptionalLong seal) {
@@ -33,7 +41,9 @@ record InSyncDisksRecord(
   private static final int MAX_NAME_LENGTH = 1024;
 
   /**
-   * The maximum amount by which the event count of an up-to-date member can lag behind this record. A crash can leave a member one event behind the other members. In addition, when the array starts, the record is one event ahead of the superblocks.
+   * The maximum amount by which the event count of an up-to-date member can lag behind this record.
+   * A crash can leave a member one event behind the other members. In addition, when the array
+   * starts, the record is one event ahead of the superblocks.
    */
   private static final int MAX_LAG = 2;
 
@@ -85,7 +95,11 @@ record InSyncDisksRecord(
   }
 
   /**
-   * Returns whether starting the array from these disks would serve stale data. The record is ignored if all disks are present and the record's event count is higher than that of every recorded member. The record is ahead of all members if the recorded start failed or the whole array was restored from a backup. After a failed start or a full restore, no newer disk exists, so the superblocks determine which disks are current.
+   * Returns whether starting the array from these disks would serve stale data. The record is
+   * ignored if all disks are present and the record's event count is higher than that of every
+   * recorded member. The record is ahead of all members if the recorded start failed or the whole
+   * array was restored from a backup. After a failed start or a full restore, no newer disk exists,
+   * so the superblocks determine which disks are current.
    */
   boolean forbids(AvailableDisks disks) {
     boolean obsolete =

@@ -28,13 +28,22 @@ import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A handler for lost connections to disk servers. This node may lose its path to a server that other nodes can still reach. If requests are waiting for that server, this node abandons the array within seconds (docs/protocols/array.md, A lost path).
+ * A handler for lost connections to disk servers. This node may lose its path to a server that
+ * other nodes can still reach. If requests are waiting for that server, this node abandons the
+ * array within seconds (docs/protocols/array.md, A lost path).
  *
- * <p>Invariant P4: the waiting requests keep their ranges locked and receive no reply until the disk server has terminated this node's session. Another node asks the disk server to terminate this node's session. As a result, no request takes effect after it has been reported as failed.
+ * <p>Invariant P4: the waiting requests keep their ranges locked and receive no reply until the
+ * disk server has terminated this node's session. Another node asks the disk server to terminate
+ * this node's session. As a result, no request takes effect after it has been reported as failed.
  *
- * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be marked as failed.
+ * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be marked as
+ * failed.
  *
- * <p>The session cannot be terminated early if this node does not know the server's name. Early termination is also impossible if the server or a node runs an earlier release. Early termination also fails if the node that holds the array's token lock is waiting for the blocked requests. If the session cannot be terminated early, the requests wait until the member counts as unresponsive.
+ * <p>The session cannot be terminated early if this node does not know the server's name. Early
+ * termination is also impossible if the server or a node runs an earlier release. Early termination
+ * also fails if the node that holds the array's token lock is waiting for the blocked requests. If
+ * the session cannot be terminated early, the requests wait until the member counts as
+ * unresponsive.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -42,7 +51,8 @@ final class LostConnectionHandler {
   private static final System.Logger LOG = DlmLogger.of(LostConnectionHandler.class);
 
   /**
-   * The reply to a {@link Cut} message, confirming that the disk server session was terminated. The reply is encoded as a refusal, with this text as the reason.
+   * The reply to a {@link Cut} message, confirming that the disk server session was terminated. The
+   * reply is encoded as a refusal, with this text as the reason.
    */
   private static final String CUT = "cut";
 
@@ -50,7 +60,8 @@ final class LostConnectionHandler {
   private static final Duration QUERY_INTERVAL = Duration.ofSeconds(1);
 
   /**
-   * A terminated session with a disk server, together with the slot of a node that can still reach the server's disk.
+   * A terminated session with a disk server, together with the slot of a node that can still reach
+   * the server's disk.
    */
   private record Confirmed(
       int number, DiskServerSessionRecovery sessions, LostSession session, int slot) {}
@@ -142,7 +153,8 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Asks the other nodes to terminate the sessions that this node has lost with disk servers. The request is skipped if one was sent very recently. This method returns immediately.
+   * Asks the other nodes to terminate the sessions that this node has lost with disk servers. The
+   * request is skipped if one was sent very recently. This method returns immediately.
    */
   void check() {
     if (paths.areChecked() && busy.compareAndSet(false, true)) {
@@ -173,7 +185,9 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Returns whether all other nodes understand the {@code Cut} message. If the sender of a message dies, another node may have to redeliver the message. A node halts if it has to redeliver a message that it cannot read.
+   * Returns whether all other nodes understand the {@code Cut} message. If the sender of a message
+   * dies, another node may have to redeliver the message. A node halts if it has to redeliver a
+   * message that it cannot read.
    */
   private boolean allKnowCut() throws IOException {
     for (Incarnation other : slots.nodes()) {
@@ -185,7 +199,8 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Asks the other nodes to terminate all disk server sessions that this node has lost. Returns an empty list if abandoning the array would still force this node to wait for a member.
+   * Asks the other nodes to terminate all disk server sessions that this node has lost. Returns an
+   * empty list if abandoning the array would still force this node to wait for a member.
    */
   private static List<Confirmed> cutAll(ArrayChangeClusterLock.Held held, ArrayControl array)
       throws IOException {

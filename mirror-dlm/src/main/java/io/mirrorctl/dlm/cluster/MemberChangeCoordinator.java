@@ -30,7 +30,11 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * A coordinator that applies each change of an array's members either on all nodes or on none. A change has three phases: the nodes pause I/O (hold), agree on the members (settle), and resume I/O. See "A change of members" in docs/protocols/array.md. A node halts if it cannot finish a change that it has started. The other nodes treat the halted node as dead and recover the unfinished change.
+ * A coordinator that applies each change of an array's members either on all nodes or on none. A
+ * change has three phases: the nodes pause I/O (hold), agree on the members (settle), and resume
+ * I/O. See "A change of members" in docs/protocols/array.md. A node halts if it cannot finish a
+ * change that it has started. The other nodes treat the halted node as dead and recover the
+ * unfinished change.
  */
 final class MemberChangeCoordinator {
   /**
@@ -72,7 +76,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Runs a task, and halts the node if the task times out. The task must not wait for anything except this node's own I/O to the member disks.
+   * Runs a task, and halts the node if the task times out. The task must not wait for anything
+   * except this node's own I/O to the member disks.
    */
   private <T> T withTimeout(String what, Task<T> work) throws IOException {
     Future<?> limit =
@@ -212,7 +217,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Performs the change of members. Returns false if another member has failed in the meantime, so that the other nodes must first be asked about it.
+   * Performs the change of members. Returns false if another member has failed in the meantime, so
+   * that the other nodes must first be asked about it.
    */
   private boolean apply(ArrayChangeClusterLock.Held held, SetChange change) throws IOException {
     runWithTimeout("holding I/O", change::hold);
@@ -253,7 +259,10 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Pauses I/O on the other nodes and returns when those nodes have no requests in flight. A node that reports an unresponsive member may still have requests in flight to that member. If a node reports an unresponsive member, this method queries the node again, because the member may have to stay in the array.
+   * Pauses I/O on the other nodes and returns when those nodes have no requests in flight. A node
+   * that reports an unresponsive member may still have requests in flight to that member. If a node
+   * reports an unresponsive member, this method queries the node again, because the member may have
+   * to stay in the array.
    */
   private static void holdOthers(
       ArrayChangeClusterLock.Held held,
@@ -295,14 +304,18 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Returns the given members if the array can run without them. If the array needs those members, the result is empty and the nodes keep waiting for them.
+   * Returns the given members if the array can run without them. If the array needs those members,
+   * the result is empty and the nodes keep waiting for them.
    */
   private static Set<Integer> expendable(ArrayControl array, Set<Integer> members) {
     return array.canDoWithout(members) ? Set.copyOf(members) : Set.of();
   }
 
   /**
-   * Records the change of members in ZooKeeper, makes all nodes adopt the change, and then finalizes the superblocks. I/O stays paused, so the cluster knows which disks will miss a write before that write is acknowledged.
+   * Records the change of members in ZooKeeper, makes all nodes adopt the change, and then
+   * finalizes the superblocks. I/O stays paused, so the cluster knows which disks will miss a write
+   * before that write is acknowledged.
+   *
    * @return the final event count of the superblocks
    */
   private long publish(

@@ -35,9 +35,7 @@ final class NewDiskFencingGuard {
    */
   static final String WRITES_IN_FLIGHT = "old writes to it have not returned";
 
-  /**
-   * The maximum time for which the search for a disk may stall the whole array.
-   */
+  /** The maximum time for which the search for a disk may stall the whole array. */
   private static final Duration SEARCH_TIMEOUT = Duration.ofSeconds(1);
 
   /** How long the result of a search is kept, so that the adding node can ask again. */
@@ -136,7 +134,9 @@ final class NewDiskFencingGuard {
   }
 
   /**
-   * Searches for a disk. The timeout is short, because all nodes wait for the search. A search that exceeds the timeout continues in the background. If the search finishes late, the requesting node gets the result when it repeats its request.
+   * Searches for a disk. The timeout is short, because all nodes wait for the search. A search that
+   * exceeds the timeout continues in the background. If the search finishes late, the requesting
+   * node gets the result when it repeats its request.
    */
   private DiskFinder.Result search(DiskFinder.Announcement announcement) throws IOException {
     UUID device = announcement.device();

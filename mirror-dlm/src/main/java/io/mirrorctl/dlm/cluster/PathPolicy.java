@@ -19,7 +19,8 @@ public record PathPolicy(boolean leaves, Duration limit) {
   private static final Duration MAX_LIMIT = Duration.ofSeconds(10);
 
   /**
-   * The policy under which a node stops using the array if it loses a member that another node can still reach.
+   * The policy under which a node stops using the array if it loses a member that another node can
+   * still reach.
    */
   public static final PathPolicy LEAVE = new PathPolicy(true, Timeouts.PATH_PROBE);
 

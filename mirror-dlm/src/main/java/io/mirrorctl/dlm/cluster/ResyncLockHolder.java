@@ -40,8 +40,8 @@ public record ResyncLockHolder(int slot, Work work) {
   static Optional<ResyncLockHolder> in(LockTable table) {
     return table.resources().stream()
         .filter(lock -> lock.name().equals(ClusterResyncPermitIssuer.RESOURCE))
-        .flatMap(
-            lock -> inTurns(lock).map(owner -> new ResyncLockHolder(owner.slot(), work(lock, owner))))
+        .flatMap(lock ->
+            inTurns(lock).map(owner -> new ResyncLockHolder(owner.slot(), work(lock, owner))))
         .sorted(Comparator.comparing(copier -> copier.work() == Work.FILL))
         .findFirst();
   }

@@ -11,7 +11,11 @@ public enum WriteCoherenceMode {
    */
   CLIENTS,
   /**
-   * Locks on ranges of the array serialize the requests of all nodes. Each request takes effect between its start and its response. If one node issues two overlapping multi-block requests, their order may differ from block to block. Moving a lock to another node costs one or two ZooKeeper commits. A range lock moves when a node other than its holder writes to the range. The lock also moves when a node reads a range that another node has written.
+   * Locks on ranges of the array serialize the requests of all nodes. Each request takes effect
+   * between its start and its response. If one node issues two overlapping multi-block requests,
+   * their order may differ from block to block. Moving a lock to another node costs one or two
+   * ZooKeeper commits. A range lock moves when a node other than its holder writes to the range.
+   * The lock also moves when a node reads a range that another node has written.
    */
   RANGE_LOCKS
 }

@@ -112,7 +112,8 @@ final class ActiveLockBatches {
   }
 
   /**
-   * Ends each batch of lock operations as soon as its current commit has completed. The {@code then} callback runs after the last batch has ended.
+   * Ends each batch of lock operations as soon as its current commit has completed. The {@code
+   * then} callback runs after the last batch has ended.
    */
   void abandon(LockOutcome with, Runnable then) {
     List.copyOf(runs).forEach(run -> run.abandon(with));

@@ -27,25 +27,26 @@ final class CachedExclusiveLockGrant {
 
   private final HeldLock lock;
 
-  /**
-   * The ID of the request that last obtained the lock.
-   */
+  /** The ID of the request that last obtained the lock. */
   private long request;
 
   /**
-   * The version of the lock record just after this node released its exclusive (EX) lock. The field {@code releasedMillis} holds the time of the release.
+   * The version of the lock record just after this node released its exclusive (EX) lock. The field
+   * {@code releasedMillis} holds the time of the release.
    */
   private long releasedVersion = NEVER;
 
   private long releasedMillis;
 
   /**
-   * The version of the lock record just after this node's latest change of the grant. A change of the grant means that this node obtained a grant or gave up a cached one.
+   * The version of the lock record just after this node's latest change of the grant. A change of
+   * the grant means that this node obtained a grant or gave up a cached one.
    */
   private long version = NEVER;
 
   /**
-   * The version of the lock record after this node's last commit. The version is recorded only if the commit was confirmed and granted no lock to another node.
+   * The version of the lock record after this node's last commit. The version is recorded only if
+   * the commit was confirmed and granted no lock to another node.
    */
   private long written = NEVER;
 
@@ -87,7 +88,8 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Closes the cache because the next request will use the stored lock record. Local conversions of the lock are disabled until the event loop receives the next request.
+   * Closes the cache because the next request will use the stored lock record. Local conversions of
+   * the lock are disabled until the event loop receives the next request.
    */
   synchronized void leave() {
     left++;
@@ -95,7 +97,8 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Records that a request has reached the event loop. The request must have been announced earlier by a call to {@link #leave}.
+   * Records that a request has reached the event loop. The request must have been announced earlier
+   * by a call to {@link #leave}.
    */
   synchronized void arrived() {
     left--;
@@ -171,9 +174,7 @@ final class CachedExclusiveLockGrant {
         .isPresent();
   }
 
-  /**
-   * Returns whether no other node holds the lock in a mode stronger than NL.
-   */
+  /** Returns whether no other node holds the lock in a mode stronger than NL. */
   private boolean isAlone(LockRecord record) {
     return record.entries().stream()
         .filter(entry -> !entry.owner().equals(lock.owner()))
@@ -185,7 +186,9 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Returns whether the lock's current or pending acquisition is a quick reacquisition. In a quick reacquisition, this node takes a lock that it released recently and that no other node has held since.
+   * Returns whether the lock's current or pending acquisition is a quick reacquisition. In a quick
+   * reacquisition, this node takes a lock that it released recently and that no other node has held
+   * since.
    */
   boolean isReacquired() {
     return again;
@@ -199,7 +202,8 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Records that this node has committed a change that either released the cached grant or marked the lock as in use.
+   * Records that this node has committed a change that either released the cached grant or marked
+   * the lock as in use.
    */
   void recordReturned() {
     releasedVersion = NEVER;

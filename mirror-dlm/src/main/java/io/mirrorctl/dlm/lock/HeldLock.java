@@ -216,7 +216,8 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Returns the lock record as it would be if this node had not cached the lock. The next request for this lock is applied to the returned record.
+   * Returns the lock record as it would be if this node had not cached the lock. The next request
+   * for this lock is applied to the returned record.
    */
   LockRecord recordWithoutCachedGrant() {
     LockRecord now = record.content();
@@ -239,7 +240,8 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Sets whether this node is currently committing the release of a cached grant. Releasing a cached grant updates the lock record to show the mode that is actually in use.
+   * Sets whether this node is currently committing the release of a cached grant. Releasing a
+   * cached grant updates the lock record to show the mode that is actually in use.
    */
   void givesBack(boolean now) {
     givesBack = now;
@@ -280,22 +282,25 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Re-enables the blocking callback. This method is called when no owner is waiting for the lock and the next grant will bypass the event loop.
+   * Re-enables the blocking callback. This method is called when no owner is waiting for the lock
+   * and the next grant will bypass the event loop.
    */
   void rearmBlockingCallback() {
     notifiedMode = Optional.empty();
   }
 
-  /**
-   * Records that this owner now holds the given mode. The stored lock record does not change.
-   */
+  /** Records that this owner now holds the given mode. The stored lock record does not change. */
   void uses(LockMode mode) {
     granted = Optional.of(mode);
     guaranteedMode = granted;
   }
 
   /**
-   * Drops the watch on the lock record unless the watch is needed. A lock with a blocking callback always needs the watch. A lock also needs the watch if its request is queued, or if other owners may be waiting. The watch tells the holder which owners are queued, so that it can release the lock in one commit. PW and EX have a single holder, so a change to the record does not wake many nodes.
+   * Drops the watch on the lock record unless the watch is needed. A lock with a blocking callback
+   * always needs the watch. A lock also needs the watch if its request is queued, or if other
+   * owners may be waiting. The watch tells the holder which owners are queued, so that it can
+   * release the lock in one commit. PW and EX have a single holder, so a change to the record does
+   * not wake many nodes.
    */
   private void dropWatchIfUnneeded() {
     if (blocking.isEmpty() && !isWriting() && !waits() && !kept.isIn(record.content())) {
@@ -356,7 +361,8 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Evaluates the cached lock record if it is current. An outdated record is read again if its changes could affect this lock.
+   * Evaluates the cached lock record if it is current. An outdated record is read again if its
+   * changes could affect this lock.
    */
   void follow() {
     if (isCommitting() || closed) {

@@ -33,9 +33,15 @@ public interface Lock {
   }
 
   /**
-   * Requests a mode. The future fails with {@link IllegalArgumentException} if the request writes a value block but the conversion does not permit a write.
+   * Requests a mode. The future fails with {@link IllegalArgumentException} if the request writes a
+   * value block but the conversion does not permit a write.
    *
-   * <p>In a lockspace from {@code LockManager}, the caller can withdraw the request by calling {@code cancel} or {@code orTimeout} on the returned future. After withdrawing a request, the caller may make a new one immediately. If the request was granted before it could be withdrawn, the lock returns to its previous mode. Undoing a lock's first grant leaves the lock in NL mode. Undoing a conversion between CW and PR leaves the lock in CR mode. A downgrade always completes. The request is not withdrawn if {@code get} or a derived future times out.
+   * <p>In a lockspace from {@code LockManager}, the caller can withdraw the request by calling
+   * {@code cancel} or {@code orTimeout} on the returned future. After withdrawing a request, the
+   * caller may make a new one immediately. If the request was granted before it could be withdrawn,
+   * the lock returns to its previous mode. Undoing a lock's first grant leaves the lock in NL mode.
+   * Undoing a conversion between CW and PR leaves the lock in CR mode. A downgrade always
+   * completes. The request is not withdrawn if {@code get} or a derived future times out.
    */
   CompletableFuture<LockOutcome> convert(LockRequest request);
 

@@ -48,7 +48,8 @@ final class LockCache {
   }
 
   /**
-   * Disables local conversions (conversions without a commit) for all cached locks. Local conversions stay disabled until the lock records have been evaluated again.
+   * Disables local conversions (conversions without a commit) for all cached locks. Local
+   * conversions stay disabled until the lock records have been evaluated again.
    */
   void close() {
     kept.forEach(lock -> lock.kept().close());
@@ -125,7 +126,10 @@ final class LockCache {
   }
 
   /**
-   * Returns whether the lock may be converted locally, without a commit. Local conversions are not allowed if the lock record contains a value block or an owner's note. A lock with a value or a note needs a commit, so that other nodes see every value and every note. The commit also keeps the value valid if a node releases the lock and then dies.
+   * Returns whether the lock may be converted locally, without a commit. Local conversions are not
+   * allowed if the lock record contains a value block or an owner's note. A lock with a value or a
+   * note needs a commit, so that other nodes see every value and every note. The commit also keeps
+   * the value valid if a node releases the lock and then dies.
    */
   private boolean mayOpen(HeldLock lock, LockRecord record) {
     boolean plain =

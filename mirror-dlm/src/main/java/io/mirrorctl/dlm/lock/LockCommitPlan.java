@@ -104,7 +104,8 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns the note that this node had in the lock record before it queued a probe. A probe is a request that only tests whether the lock is in use.
+   * Returns the note that this node had in the lock record before it queued a probe. A probe is a
+   * request that only tests whether the lock is in use.
    */
   Bytes noteBefore() {
     return noteBefore;
@@ -179,7 +180,10 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns whether this commit succeeded although its response was lost. The outcome is determined by reading the lock records again. Checking one record is enough, because the commit is atomic and this owner cannot have made a later commit. A commit that contains only checks changes no record and is therefore simply repeated.
+   * Returns whether this commit succeeded although its response was lost. The outcome is determined
+   * by reading the lock records again. Checking one record is enough, because the commit is atomic
+   * and this owner cannot have made a later commit. A commit that contains only checks changes no
+   * record and is therefore simply repeated.
    */
   boolean wasApplied() {
     if (lastWork.isEmpty()) {

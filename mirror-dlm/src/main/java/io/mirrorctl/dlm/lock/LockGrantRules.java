@@ -95,7 +95,8 @@ final class LockGrantRules {
   }
 
   /**
-   * Returns whether converting a lock between the given modes writes the request's value block. The result follows the DLM's table of conversions.
+   * Returns whether converting a lock between the given modes writes the request's value block. The
+   * result follows the DLM's table of conversions.
    */
   static boolean writes(LockMode held, LockMode granted) {
     return isWriting(held) && !(held == LockMode.PW && granted == LockMode.EX);
@@ -209,7 +210,8 @@ final class LockGrantRules {
   }
 
   /**
-   * Returns whether the held mode blocks a conversion that another owner has queued. If the holder queued its own conversion behind a conversion that it blocks, the two owners would deadlock.
+   * Returns whether the held mode blocks a conversion that another owner has queued. If the holder
+   * queued its own conversion behind a conversion that it blocks, the two owners would deadlock.
    */
   private boolean blocksQueuedConversion(LockMode held) {
     return entries.stream()

@@ -5,11 +5,13 @@ import java.util.stream.Stream;
 /**
  * The six lock modes of the Linux DLM, from weakest to strongest, and their compatibility matrix.
  *
- * <p>Source: the DLM's {@code __dlm_compat_matrix}. This module's test contains a copy of the DLM's compatibility matrix.
+ * <p>Source: the DLM's {@code __dlm_compat_matrix}. This module's test contains a copy of the DLM's
+ * compatibility matrix.
  */
 public enum LockMode {
   /**
-   * The null mode, which conflicts with no other mode. A lock in this mode keeps the resource and its value block alive.
+   * The null mode, which conflicts with no other mode. A lock in this mode keeps the resource and
+   * its value block alive.
    */
   NL(1 << 0, 0b111111),
   /** Concurrent read: conflicts only with EX. */
@@ -48,7 +50,8 @@ public enum LockMode {
   }
 
   /**
-   * Returns whether this mode is at least as restrictive as {@code other}. A mode is at least as restrictive if it conflicts with every mode that conflicts with {@code other}.
+   * Returns whether this mode is at least as restrictive as {@code other}. A mode is at least as
+   * restrictive if it conflicts with every mode that conflicts with {@code other}.
    */
   public boolean includes(LockMode other) {
     return (compatible & ~other.compatible) == 0;

@@ -14,7 +14,8 @@ import java.util.Optional;
 record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
 
   /**
-   * How long a lock record must keep reporting the death of its holder. The period is counted in membership changes (node joins and departures).
+   * How long a lock record must keep reporting the death of its holder. The period is counted in
+   * membership changes (node joins and departures).
    */
   static final long DEATH_REPORT_GENERATIONS = 1024;
 
@@ -43,9 +44,7 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
     /** The owner holds a mode and is not waiting for another. */
     record Granted(LockMode mode) implements State {}
 
-    /**
-     * The owner holds the lock in one mode and is waiting to convert it to another.
-     */
+    /** The owner holds the lock in one mode and is waiting to convert it to another. */
     record Converting(LockMode held, LockMode wanted) implements State {}
 
     /** The owner is queued and holds no mode yet. */
@@ -80,7 +79,10 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
   }
 
   /**
-   * Returns whether the record can be deleted without losing information. A record carries no information if the lock has no holders or waiters and its value was never written. If a holder died, the record is kept for a long time so that later holders learn of the death.
+   * Returns whether the record can be deleted without losing information. A record carries no
+   * information if the lock has no holders or waiters and its value was never written. If a holder
+   * died, the record is kept for a long time so that later holders learn of the death.
+   *
    * @param now the generation of the lockspace's view
    */
   boolean isRemovable(long now) {

@@ -18,11 +18,23 @@ import java.util.Queue;
 import java.util.Set;
 
 /**
- * The background cleaner of lock records. If deletion was enabled ({@link Lockspace#removeUnused}), the cleaner deletes records that carry no information. The cleaner also recreates a record if its version is close to overflowing. Each record is cleaned by the member that used it last, after a delay and in batches. The member in the first slot checks all records once, on behalf of members that could not clean their own records.
+ * The background cleaner of lock records. If deletion was enabled ({@link Lockspace#removeUnused}),
+ * the cleaner deletes records that carry no information. The cleaner also recreates a record if its
+ * version is close to overflowing. Each record is cleaned by the member that used it last, after a
+ * delay and in batches. The member in the first slot checks all records once, on behalf of members
+ * that could not clean their own records.
  *
- * <p>A recreated record's version starts again at 0. Because versions restart, each deletion also changes the view and the base value for grant numbers ({@link GrantNumberBaseCodec}). Every lock commit checks the version of the view. When the base value changes, all members learn that records in their caches may have been deleted. The cleaner deletes records only if every member supports deletions ({@link Standing#awareness}). A member without support for deletions may still join later, and its grant numbers may then be lower than earlier ones.
+ * <p>A recreated record's version starts again at 0. Because versions restart, each deletion also
+ * changes the view and the base value for grant numbers ({@link GrantNumberBaseCodec}). Every lock
+ * commit checks the version of the view. When the base value changes, all members learn that
+ * records in their caches may have been deleted. The cleaner deletes records only if every member
+ * supports deletions ({@link Standing#awareness}). A member without support for deletions may still
+ * join later, and its grant numbers may then be lower than earlier ones.
  *
- * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the original. Temporary tombstones would reduce the risk of mistaking a recreated record for the original. A tombstone would not eliminate the risk, because a paused member may resume after the tombstone has expired.
+ * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the
+ * original. Temporary tombstones would reduce the risk of mistaking a recreated record for the
+ * original. A tombstone would not eliminate the risk, because a paused member may resume after the
+ * tombstone has expired.
  */
 final class LockRecordCleaner {
   private static final int BATCH = 256;
@@ -37,7 +49,8 @@ final class LockRecordCleaner {
   private static final int MAX_NAMES = 10_000;
 
   /**
-   * How many grant numbers are reserved for local grants of cached locks. Local grants need their own numbers because they happen without a commit.
+   * How many grant numbers are reserved for local grants of cached locks. Local grants need their
+   * own numbers because they happen without a commit.
    */
   private static final long RESERVED_NUMBERS = 1L << 30;
 
@@ -49,7 +62,9 @@ final class LockRecordCleaner {
   private static final Duration PAUSE_PER_MEMBER = Duration.ofSeconds(1);
 
   /**
-   * The delay between two reservations of grant numbers, which is multiplied by the number of members. This delay is shorter than the delay between cleanups, because a program is waiting for the grant numbers.
+   * The delay between two reservations of grant numbers, which is multiplied by the number of
+   * members. This delay is shorter than the delay between cleanups, because a program is waiting
+   * for the grant numbers.
    */
   private static final Duration RESERVATION_PAUSE_PER_MEMBER = Duration.ofMillis(100);
 
@@ -62,7 +77,8 @@ final class LockRecordCleaner {
   private final Queue<String> listed = new ArrayDeque<>();
 
   /**
-   * The resources whose records were rewritten while a cleanup pass was examining them. The next pass examines these resources again, because the current pass may have read outdated records.
+   * The resources whose records were rewritten while a cleanup pass was examining them. The next
+   * pass examines these resources again, because the current pass may have read outdated records.
    */
   private final Set<String> rewritten = new LinkedHashSet<>();
 
@@ -115,14 +131,17 @@ final class LockRecordCleaner {
   }
 
   /**
-   * Returns whether all members are known to support the base offset for grant numbers ({@link GrantNumberBaseCodec}). A member that supports the base offset adds it to each grant number.
+   * Returns whether all members are known to support the base offset for grant numbers ({@link
+   * GrantNumberBaseCodec}). A member that supports the base offset adds it to each grant number.
    */
   boolean allMembersUseNumbers() {
     return members().stream().allMatch(other -> aware.contains(other.incarnation()));
   }
 
   /**
-   * Reserves a range of grant numbers as soon as possible. The reservation gives each lock holder a range of numbers to use. A holder's range starts after its own last grant and ends before the next grant to another node.
+   * Reserves a range of grant numbers as soon as possible. The reservation gives each lock holder a
+   * range of numbers to use. A holder's range starts after its own last grant and ends before the
+   * next grant to another node.
    */
   void reserveNumbers() {
     if (!reservationRequested && last.isEmpty()) {
@@ -151,7 +170,8 @@ final class LockRecordCleaner {
   }
 
   /**
-   * Tries to delete the lock records whose last user was this node, and then runs the given callback.
+   * Tries to delete the lock records whose last user was this node, and then runs the given
+   * callback.
    */
   void finish(Runnable then) {
     stop();

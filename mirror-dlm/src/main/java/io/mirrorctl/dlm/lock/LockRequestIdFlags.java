@@ -9,12 +9,15 @@ import io.mirrorctl.dlm.lock.LockRecord.State;
  */
 final class LockRequestIdFlags {
   /**
-   * The flag that allows a request's EX grant to stay cached ({@link LockCache}) after the owner releases the lock. To find out whether a cached lock is still in use, another owner must queue a request for it.
+   * The flag that allows a request's EX grant to stay cached ({@link LockCache}) after the owner
+   * releases the lock. To find out whether a cached lock is still in use, another owner must queue
+   * a request for it.
    */
   private static final long MAY_BE_KEPT = 1L << 62;
 
   /**
-   * The flag for a request that does not wait. If the lock is in use, a request with this flag leaves the queue as soon as the requester learns of the conflict.
+   * The flag for a request that does not wait. If the lock is in use, a request with this flag
+   * leaves the queue as soon as the requester learns of the conflict.
    */
   private static final long DOES_NOT_WAIT = 1L << 61;
 
@@ -32,9 +35,7 @@ final class LockRequestIdFlags {
     return (request & DOES_NOT_WAIT) != 0;
   }
 
-  /**
-   * Returns whether the entry's EX lock may be merely cached rather than in use.
-   */
+  /** Returns whether the entry's EX lock may be merely cached rather than in use. */
   static boolean mayBeUnused(Entry entry) {
     return (entry.request() & MAY_BE_KEPT) != 0
         && entry.state().equals(new State.Granted(LockMode.EX));

@@ -44,7 +44,8 @@ final class LockTableReader {
   }
 
   /**
-   * Reads one resource. The result is empty if the resource's record has been deleted in the meantime.
+   * Reads one resource. The result is empty if the resource's record has been deleted in the
+   * meantime.
    */
   private CompletableFuture<Optional<LockTable.Resource>> resource(String name) {
     return CachedStoreEntry.once(store, paths.resource(name), LockRecordCodec::decode)

@@ -31,7 +31,8 @@ public interface Lockspace {
     /** The member leaves no unfinished work, so its slot becomes free. */
     CLEAN,
     /**
-     * The member's slot waits for a takeover, like the slot of a dead member. Unlike a death, this kind of departure does not purge locks or invoke the {@code slot} callback.
+     * The member's slot waits for a takeover, like the slot of a dead member. Unlike a death, this
+     * kind of departure does not purge locks or invoke the {@code slot} callback.
      */
     NEEDS_TAKEOVER
   }
@@ -138,7 +139,10 @@ public interface Lockspace {
   default void removeUnused() {}
 
   /**
-   * Allows this node to retain a lock that it repeatedly converts between EX and NL. This node converts a retained lock without a commit to the store. The retention ends when another node requests the lock or the lock becomes idle. To other nodes, a retained lock appears to be held in EX. The value block of a retained lock therefore becomes invalid if this node dies.
+   * Allows this node to retain a lock that it repeatedly converts between EX and NL. This node
+   * converts a retained lock without a commit to the store. The retention ends when another node
+   * requests the lock or the lock becomes idle. To other nodes, a retained lock appears to be held
+   * in EX. The value block of a retained lock therefore becomes invalid if this node dies.
    *
    * <p>A lock is retained only if its value block is zero and it has no notes attached.
    */

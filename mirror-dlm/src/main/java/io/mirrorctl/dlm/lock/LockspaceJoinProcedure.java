@@ -78,7 +78,9 @@ final class LockspaceJoinProcedure {
   }
 
   /**
-   * Returns the view that results from the join. A refusal of the join is final only after the store has confirmed that the cached view is current. With a stale view, this node could be refused because of a member that has already left.
+   * Returns the view that results from the join. A refusal of the join is final only after the
+   * store has confirmed that the cached view is current. With a stale view, this node could be
+   * refused because of a member that has already left.
    */
   private Optional<LockspaceMembershipRecord> next(LockspaceMembershipRecord now) {
     if (now.slotOf(incarnation).isPresent()) {
@@ -101,7 +103,9 @@ final class LockspaceJoinProcedure {
   }
 
   /**
-   * Returns the slot to join, which is normally the lowest free slot. If every slot is waiting for a takeover, this node gets slot 0, because no member is left to take over. A node that joins a slot before its takeover inherits the unfinished work of the previous member.
+   * Returns the slot to join, which is normally the lowest free slot. If every slot is waiting for
+   * a takeover, this node gets slot 0, because no member is left to take over. A node that joins a
+   * slot before its takeover inherits the unfinished work of the previous member.
    */
   private static OptionalInt chooseSlot(LockspaceMembershipRecord now) {
     OptionalInt free = now.lowestFree();
@@ -169,7 +173,8 @@ final class LockspaceJoinProcedure {
     member.onResult(
         member
             .store()
-            .commit(List.of(member.standing().check(), create(LockspaceZnodePaths.ALL, Bytes.EMPTY))),
+            .commit(
+                List.of(member.standing().check(), create(LockspaceZnodePaths.ALL, Bytes.EMPTY))),
         _ -> retry(),
         this::retry);
   }

@@ -10,7 +10,11 @@ package io.mirrorctl.dlm.lock;
  */
 public interface LockspaceListener {
   /**
-   * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is called. If the slots of dead members are not reserved, a joining node may reuse one when no other slot is free. The joining node picks the slot that has waited longest for a takeover. This method is called once, during the join. The default implementation returns true if {@link #slot} is overridden.
+   * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is
+   * called. If the slots of dead members are not reserved, a joining node may reuse one when no
+   * other slot is free. The joining node picks the slot that has waited longest for a takeover.
+   * This method is called once, during the join. The default implementation returns true if {@link
+   * #slot} is overridden.
    */
   default boolean takesOver() {
     try {
@@ -48,9 +52,7 @@ public interface LockspaceListener {
    */
   default void left(int slot, int node, boolean needsTakeover, long generation) {}
 
-  /**
-   * Reports that a slot is now free and no longer needs a takeover.
-   */
+  /** Reports that a slot is now free and no longer needs a takeover. */
   default void freed(int slot, long generation) {}
 
   /**

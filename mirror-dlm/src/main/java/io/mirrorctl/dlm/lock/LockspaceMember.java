@@ -246,7 +246,9 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Runs a task on the event loop. If this member has left or halted, the task runs on the calling thread instead, because the event loop may be closed. Once the member has left or halted, a task does nothing but report an outcome.
+   * Runs a task on the event loop. If this member has left or halted, the task runs on the calling
+   * thread instead, because the event loop may be closed. Once the member has left or halted, a
+   * task does nothing but report an outcome.
    */
   private void onLoopUnlessEnded(Runnable task) {
     if (isEnded()) {
@@ -361,9 +363,7 @@ final class LockspaceMember extends EventLoopComponent implements Lockspace {
     return keptLocks;
   }
 
-  /**
-   * Returns the grant number that corresponds to the given version of a lock record.
-   */
+  /** Returns the grant number that corresponds to the given version of a lock record. */
   long number(int version) {
     return follower.numbers().content() + EntryVersionArithmetic.changes(version);
   }

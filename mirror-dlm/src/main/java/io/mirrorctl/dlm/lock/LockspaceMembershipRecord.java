@@ -68,7 +68,8 @@ record LockspaceMembershipRecord(
   }
 
   /**
-   * Returns whether the lockspace has no live member. Once no live member remains, the settings of the former members no longer apply.
+   * Returns whether the lockspace has no live member. Once no live member remains, the settings of
+   * the former members no longer apply.
    */
   boolean isDeserted(LongPredicate isGone) {
     return slots.stream()

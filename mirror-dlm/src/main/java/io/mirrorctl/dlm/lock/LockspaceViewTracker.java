@@ -19,7 +19,8 @@ final class LockspaceViewTracker {
   private boolean delivering;
 
   /**
-   * The version of the lockspace view at the time when the base for grant numbers was cached. Grant numbers are computed from a base value, which changes only when the view changes.
+   * The version of the lockspace view at the time when the base for grant numbers was cached. Grant
+   * numbers are computed from a base value, which changes only when the view changes.
    */
   private long numbersOf = UNKNOWN;
 
@@ -57,7 +58,9 @@ final class LockspaceViewTracker {
   }
 
   /**
-   * Returns whether the lockspace's state is settled. The state is settled when two conditions hold. First, this node knows the view and the base from which grant numbers are computed. Second, no member's locks are being purged.
+   * Returns whether the lockspace's state is settled. The state is settled when two conditions
+   * hold. First, this node knows the view and the base from which grant numbers are computed.
+   * Second, no member's locks are being purged.
    */
   boolean isSettled() {
     return view.isFresh() && numbersOf == view.version() && !delivering && !now().isRecovering();

@@ -33,7 +33,9 @@ public interface Standing {
   Set<Long> view();
 
   /**
-   * Returns the next unassigned incarnation number, as of the cluster view that {@link #view} returns. An incarnation at or above this number is not a former member; it joined after the view was created.
+   * Returns the next unassigned incarnation number, as of the cluster view that {@link #view}
+   * returns. An incarnation at or above this number is not a former member; it joined after the
+   * view was created.
    */
   long nextIncarnation();
 
@@ -54,7 +56,9 @@ public interface Standing {
   }
 
   /**
-   * Returns the path of a capability entry in the store. The entry shows that the given incarnation supports the deletion and recreation of lock records. The entry exists only as long as the incarnation's session does. Returns empty if the path cannot be determined.
+   * Returns the path of a capability entry in the store. The entry shows that the given incarnation
+   * supports the deletion and recreation of lock records. The entry exists only as long as the
+   * incarnation's session does. Returns empty if the path cannot be determined.
    */
   default Optional<String> awareness(int node, long incarnation) {
     return Optional.empty();

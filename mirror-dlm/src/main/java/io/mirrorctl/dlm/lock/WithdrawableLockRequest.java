@@ -70,7 +70,8 @@ final class WithdrawableLockRequest<T> {
   }
 
   /**
-   * Returns whether the step releases or downgrades a lock. A release or downgrade is never cancelled, because the lock would then stay held.
+   * Returns whether the step releases or downgrades a lock. A release or downgrade is never
+   * cancelled, because the lock would then stay held.
    */
   private boolean isRelease(Step step) {
     LockMode held = before.get(step.lock());

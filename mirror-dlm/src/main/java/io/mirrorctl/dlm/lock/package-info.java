@@ -9,8 +9,9 @@
  *   <li>{@code ActiveLockBatches}, {@code LockOperationBatch} and {@code LockCommitPlan} commit
  *       lock operations to the store. {@code HeldLock} is the local state of a lock, and {@code
  *       LockCache} caches grants.
- *   <li>{@code LockspaceJoinProcedure}, {@code LockspaceViewUpdate} and {@code LockspaceViewTracker}
- *       maintain the {@code LockspaceMembershipRecord}, which lists the nodes of the lockspace.
+ *   <li>{@code LockspaceJoinProcedure}, {@code LockspaceViewUpdate} and {@code
+ *       LockspaceViewTracker} maintain the {@code LockspaceMembershipRecord}, which lists the nodes
+ *       of the lockspace.
  *   <li>{@code DeadMemberLockPurger} removes the locks of dead nodes, and {@code LockRecordCleaner}
  *       removes unused records.
  * </ul>

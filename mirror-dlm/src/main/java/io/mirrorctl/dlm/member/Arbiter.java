@@ -45,7 +45,9 @@ public interface Arbiter {
   }
 
   /**
-   * Returns an arbiter that approves every node, so that the first node to answer wins. This policy is safe because the ZooKeeper servers can form only one majority, and every node with a live session can reach it.
+   * Returns an arbiter that approves every node, so that the first node to answer wins. This policy
+   * is safe because the ZooKeeper servers can form only one majority, and every node with a live
+   * session can reach it.
    */
   static Arbiter zooKeeperMajority() {
     return new Arbiter() {

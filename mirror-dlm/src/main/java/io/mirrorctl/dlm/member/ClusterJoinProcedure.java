@@ -51,7 +51,8 @@ final class ClusterJoinProcedure {
     record Wait(String what) implements Step {}
 
     /**
-     * The attempt only updated the view. The updated view records which nodes this node has confirmed to be unable to write.
+     * The attempt only updated the view. The updated view records which nodes this node has
+     * confirmed to be unable to write.
      */
     record Marked() implements Step {}
 

@@ -312,7 +312,8 @@ final class ClusterMember {
   }
 
   /**
-   * Ends this incarnation after it has lost its membership. This method reads the node's own membership entry to determine whether the node was ejected.
+   * Ends this incarnation after it has lost its membership. This method reads the node's own
+   * membership entry to determine whether the node was ejected.
    */
   void haltWithRecordedCause(HaltCode code, String found) {
     if (phase == Phase.OVER || membership == null) {
@@ -380,7 +381,10 @@ final class ClusterMember {
   }
 
   /**
-   * Arranges to record when the last I/O of this incarnation completes, once the lease has ended. This method does not block. The node's next incarnation uses the recorded completion to confirm that this incarnation no longer writes. The completion is recorded even if this incarnation's event loop has already been closed.
+   * Arranges to record when the last I/O of this incarnation completes, once the lease has ended.
+   * This method does not block. The node's next incarnation uses the recorded completion to confirm
+   * that this incarnation no longer writes. The completion is recorded even if this incarnation's
+   * event loop has already been closed.
    */
   private void vouchAfter(CompletionStage<Void> ioEnded) {
     CompletableFuture<Void> end =

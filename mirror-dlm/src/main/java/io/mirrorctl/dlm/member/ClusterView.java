@@ -110,7 +110,8 @@ record ClusterView(
   }
 
   /**
-   * Returns whether the arbitration winner was carried over from the previous regroup. A regroup that already has a winner does not consult the arbiter again.
+   * Returns whether the arbitration winner was carried over from the previous regroup. A regroup
+   * that already has a winner does not consult the arbiter again.
    */
   boolean isWonBefore() {
     return arbitrationWinner()

@@ -106,7 +106,8 @@ final class ClusterViewCodec {
     int before = 0;
     for (MembershipViewEntry member : members) {
       if (member.id().node() <= before) {
-        throw new IllegalArgumentException("the members in the stored view are not sorted: " + member.id());
+        throw new IllegalArgumentException(
+            "the members in the stored view are not sorted: " + member.id());
       }
       before = member.id().node();
       if (member.id().number() >= nextIncarnation || !numbers.add(member.id().number())) {

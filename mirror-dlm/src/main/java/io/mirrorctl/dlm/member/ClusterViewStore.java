@@ -48,7 +48,8 @@ final class ClusterViewStore {
     record Done<R>(R answer) implements Outcome<R> {}
 
     /**
-     * The outcome of a commit that changed nothing because a precondition failed. The {@code guard} field holds the operation that failed.
+     * The outcome of a commit that changed nothing because a precondition failed. The {@code guard}
+     * field holds the operation that failed.
      */
     record Refused<R>(StoreOp guard) implements Outcome<R> {}
 

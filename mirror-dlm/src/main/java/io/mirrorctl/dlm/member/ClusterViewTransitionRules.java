@@ -42,7 +42,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Postpones the regroup: the HOLD stage ends, but no new view is installed. I/O continues under the previous view until the regroup is restarted. A regroup cannot be postponed once it has advanced past the HOLD stage; see {@link ClusterView#reached}.
+   * Postpones the regroup: the HOLD stage ends, but no new view is installed. I/O continues under
+   * the previous view until the regroup is restarted. A regroup cannot be postponed once it has
+   * advanced past the HOLD stage; see {@link ClusterView#reached}.
    */
   static ClusterView postpone(ClusterView now, Set<Incarnation> quiet, String cause) {
     return restart(now, Set.of(), quiet, cause).at(Stage.PUT_OFF);
@@ -213,7 +215,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Continues the regroup after a member has stopped taking part. The regroup restarts if some members may already have begun the SETTLE stage without knowing of the departure. Without a restart, the members would disagree about who takes part in the SETTLE stage.
+   * Continues the regroup after a member has stopped taking part. The regroup restarts if some
+   * members may already have begun the SETTLE stage without knowing of the departure. Without a
+   * restart, the members would disagree about who takes part in the SETTLE stage.
    */
   private static ClusterView without(ClusterView next, String cause) {
     return switch (next.stage()) {
@@ -228,7 +232,8 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Records a member's report that it cannot reach another member. The arbiters are not consulted again if the opposite report exists and they have already been consulted.
+   * Records a member's report that it cannot reach another member. The arbiters are not consulted
+   * again if the opposite report exists and they have already been consulted.
    */
   static ClusterView accused(ClusterView now, Incarnation by, Incarnation of) {
     Accusation accusation = new Accusation(by, of);
@@ -262,7 +267,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns whether the given member lost the arbitration in the current regroup (the agreement on a new view). A member counts as the loser only if another member has won. In addition, either the winner or the loser must have reported the other as unreachable.
+   * Returns whether the given member lost the arbitration in the current regroup (the agreement on
+   * a new view). A member counts as the loser only if another member has won. In addition, either
+   * the winner or the loser must have reported the other as unreachable.
    */
   static boolean lostBy(ClusterView view, Incarnation who) {
     return view.arbitrate()
@@ -292,7 +299,10 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns whether an unreachable member has paused its I/O permanently. The member can no longer renew its lease. The result is true if the member has confirmed its pause and has received no later instruction to resume. During the SETTLE stage, even a paused member performs writes, which count as I/O.
+   * Returns whether an unreachable member has paused its I/O permanently. The member can no longer
+   * renew its lease. The result is true if the member has confirmed its pause and has received no
+   * later instruction to resume. During the SETTLE stage, even a paused member performs writes,
+   * which count as I/O.
    */
   static boolean isQuiet(ClusterView view, MembershipViewEntry member) {
     return switch (view.stage()) {

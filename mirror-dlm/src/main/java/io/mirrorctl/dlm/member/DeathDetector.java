@@ -15,7 +15,11 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * The component that decides when an unreachable member is declared dead and may be removed from the view. A member is declared dead only after its lease has certainly expired (docs/protocols/membership.md, The lease). In addition, a fence agent or an operator must have confirmed that the member is fenced. This class also decides how a membership change (regroup) proceeds when a member is unreachable but not yet declared dead.
+ * The component that decides when an unreachable member is declared dead and may be removed from
+ * the view. A member is declared dead only after its lease has certainly expired
+ * (docs/protocols/membership.md, The lease). In addition, a fence agent or an operator must have
+ * confirmed that the member is fenced. This class also decides how a membership change (regroup)
+ * proceeds when a member is unreachable but not yet declared dead.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -34,9 +38,14 @@ final class DeathDetector {
   private static final int CLOCK_DRIFT_DIVISOR = 100;
 
   /**
-   * The delay before a member is fenced after an outage that affected several nodes. During the delay, the member can return and confirm that its earlier incarnation can no longer write. Nodes without a fence agent skip the delay. Without an agent, fencing happens at the disk servers and blocks only the member's earlier incarnation.
+   * The delay before a member is fenced after an outage that affected several nodes. During the
+   * delay, the member can return and confirm that its earlier incarnation can no longer write.
+   * Nodes without a fence agent skip the delay. Without an agent, fencing happens at the disk
+   * servers and blocks only the member's earlier incarnation.
    *
-   * <p>Nodes that run the first release ignore the delay. First-release nodes also never confirm that their earlier incarnations have stopped writing. However, first-release nodes accept confirmations from other nodes.
+   * <p>Nodes that run the first release ignore the delay. First-release nodes also never confirm
+   * that their earlier incarnations have stopped writing. However, first-release nodes accept
+   * confirmations from other nodes.
    */
   static final Duration OUTAGE_GRACE_PERIOD = Duration.ofSeconds(20);
 
@@ -61,14 +70,10 @@ final class DeathDetector {
      */
     WRITES_IN_FLIGHT,
 
-    /**
-     * The first request to the fence agent is in progress.
-     */
+    /** The first request to the fence agent is in progress. */
     ASKED,
 
-    /**
-     * The fence agent has not succeeded yet, and is retried until it succeeds.
-     */
+    /** The fence agent has not succeeded yet, and is retried until it succeeds. */
     RETRYING,
 
     /** The agent has confirmed that the member can no longer write. */
@@ -186,14 +191,21 @@ final class DeathDetector {
   }
 
   /**
-   * Returns the next view, given the members that are unreachable or have left. Members that are declared dead are removed. If all remaining unreachable members had already paused their I/O, the regroup continues without them. If any unreachable member had not paused its I/O, the regroup is postponed. Fenced members that have to remain in the view are flagged by {@link #marked}. Returns the same view if there is nothing to do.
+   * Returns the next view, given the members that are unreachable or have left. Members that are
+   * declared dead are removed. If all remaining unreachable members had already paused their I/O,
+   * the regroup continues without them. If any unreachable member had not paused its I/O, the
+   * regroup is postponed. Fenced members that have to remain in the view are flagged by {@link
+   * #marked}. Returns the same view if there is nothing to do.
    */
   ClusterView nextView(ClusterView now) {
     return marked(nextView(now, advanceAndGetDead(now)));
   }
 
   /**
-   * Returns a view that flags members as fenced if they can no longer write. A member is flagged when this node's fence agent has confirmed the fence. This node needs no fence agent to know that its own earlier incarnations have stopped writing. The other nodes, which may have no fence agent, do not have to fence a flagged member again.
+   * Returns a view that flags members as fenced if they can no longer write. A member is flagged
+   * when this node's fence agent has confirmed the fence. This node needs no fence agent to know
+   * that its own earlier incarnations have stopped writing. The other nodes, which may have no
+   * fence agent, do not have to fence a flagged member again.
    */
   ClusterView marked(ClusterView now) {
     ClusterView next = now;
@@ -332,7 +344,8 @@ final class DeathDetector {
   }
 
   /**
-   * Returns how long to wait until the member's lease has certainly expired and its last I/O has ended. The result allows for clock drift between nodes.
+   * Returns how long to wait until the member's lease has certainly expired and its last I/O has
+   * ended. The result allows for clock drift between nodes.
    */
   private Duration leaseLeft(MembershipViewEntry member) {
     Duration wait = member.leaseLength().plus(ioMargin);
@@ -393,7 +406,8 @@ final class DeathDetector {
   }
 
   /**
-   * Returns whether a confirmation from this node's fence agent is sufficient. The confirmation is sufficient if this node has a real fence agent, or if the cluster does not require fencing.
+   * Returns whether a confirmation from this node's fence agent is sufficient. The confirmation is
+   * sufficient if this node has a real fence agent, or if the cluster does not require fencing.
    */
   private boolean isAgentAuthoritative() {
     return !agent.isNone() || !fencing.isRequired();
@@ -416,7 +430,9 @@ final class DeathDetector {
   }
 
   /**
-   * Rereads the cluster view, and then calls the fence agent if the member still needs fencing. Fencing is unnecessary if another node has already confirmed that the member cannot write. The view must be reread because this node may have been paused and missed a confirmation.
+   * Rereads the cluster view, and then calls the fence agent if the member still needs fencing.
+   * Fencing is unnecessary if another node has already confirmed that the member cannot write. The
+   * view must be reread because this node may have been paused and missed a confirmation.
    */
   private void requestFenceUnlessVouched(Incarnation id) {
     loop.when(
@@ -486,7 +502,8 @@ final class DeathDetector {
   }
 
   /**
-   * Returns whether the member is still unfenced although its lease has certainly expired. A member is unfenced until there is confirmation that it can no longer write.
+   * Returns whether the member is still unfenced although its lease has certainly expired. A member
+   * is unfenced until there is confirmation that it can no longer write.
    */
   boolean isUnfenced(MembershipViewEntry member) {
     return peers.isUnableToRenew(member.id())

@@ -58,9 +58,7 @@ public record Diagnostics(
       Agent fenceAgent,
       Agent arbiter) {}
 
-  /**
-   * An indication of whether a member has a given kind of agent: a fence agent or an arbiter.
-   */
+  /** An indication of whether a member has a given kind of agent: a fence agent or an arbiter. */
   public enum Agent {
     YES,
     NO,

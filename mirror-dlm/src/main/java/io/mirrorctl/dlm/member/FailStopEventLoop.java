@@ -37,7 +37,8 @@ final class FailStopEventLoop implements Executor {
   }
 
   /**
-   * Runs {@code next} as soon as the stage completes, on the completing thread. Use this method only for stages that complete on this event loop.
+   * Runs {@code next} as soon as the stage completes, on the completing thread. Use this method
+   * only for stages that complete on this event loop.
    */
   <T> void when(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
     BackgroundTasks.onCompletion(

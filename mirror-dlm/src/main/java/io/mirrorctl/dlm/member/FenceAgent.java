@@ -23,12 +23,16 @@ public interface FenceAgent {
   }
 
   /**
-   * Fences the victim, or reports whether it is fenced. This method is called on the event loop, with at most one call in progress per victim. The returned stage may be completed on any thread. An exception means that the victim is not fenced yet. Several members may call their agents for the same victim.
+   * Fences the victim, or reports whether it is fenced. This method is called on the event loop,
+   * with at most one call in progress per victim. The returned stage may be completed on any
+   * thread. An exception means that the victim is not fenced yet. Several members may call their
+   * agents for the same victim.
    */
   CompletionStage<Answer> fence(Incarnation victim);
 
   /**
-   * Returns whether this agent is only a placeholder. If the cluster requires fencing, a placeholder's answer is ignored.
+   * Returns whether this agent is only a placeholder. If the cluster requires fencing, a
+   * placeholder's answer is ignored.
    */
   default boolean isNone() {
     return false;

@@ -8,9 +8,14 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * This node's copy of the cluster-wide setting that determines whether fencing is required. If fencing is required, a node is declared dead only after a fence agent or an operator confirms that it can no longer write. Every change of the setting also changes the view, so a node can commit a view change only if it knows the latest setting.
+ * This node's copy of the cluster-wide setting that determines whether fencing is required. If
+ * fencing is required, a node is declared dead only after a fence agent or an operator confirms
+ * that it can no longer write. Every change of the setting also changes the view, so a node can
+ * commit a view change only if it knows the latest setting.
  *
- * <p>Nodes that run the first release of mirrorctl ignore the fencing setting. A first-release node waits for fencing only if it has a fence agent of its own. The {@code mirrorctl nodes} command and the log both list all first-release nodes.
+ * <p>Nodes that run the first release of mirrorctl ignore the fencing setting. A first-release node
+ * waits for fencing only if it has a fence agent of its own. The {@code mirrorctl nodes} command
+ * and the log both list all first-release nodes.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -82,9 +87,7 @@ final class FencingPolicy {
     return !stale && !reading;
   }
 
-  /**
-   * Returns whether fencing is required. Fencing counts as required until the setting is known.
-   */
+  /** Returns whether fencing is required. Fencing counts as required until the setting is known. */
   boolean isRequired() {
     return !isKnown() || required;
   }

@@ -70,7 +70,8 @@ record FencingPolicyChange(ClusterMember member, boolean required) {
   }
 
   /**
-   * Refuses the policy change if any node has, or may have, a fence agent. The refusal is returned as the result. Fencing stays required as long as any member has a fence agent.
+   * Refuses the policy change if any node has, or may have, a fence agent. The refusal is returned
+   * as the result. Fencing stays required as long as any member has a fence agent.
    */
   private Optional<ServiceResult> agents(ClusterView now) {
     PeerLivenessTracker peers = member.link().peers();

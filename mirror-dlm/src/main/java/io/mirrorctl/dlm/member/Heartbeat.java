@@ -3,10 +3,15 @@ package io.mirrorctl.dlm.member;
 import java.time.Duration;
 
 /**
- * The timing parameters that determine how often a node renews its lease and when it is considered unreachable. The first node that joins an empty cluster sets the parameters, and later nodes inherit them.
- * @param clockPeriodMillis the length of a tick, {@value #MIN_CLOCK_PERIOD} to {@value #MAX_CLOCK_PERIOD}
+ * The timing parameters that determine how often a node renews its lease and when it is considered
+ * unreachable. The first node that joins an empty cluster sets the parameters, and later nodes
+ * inherit them.
+ *
+ * @param clockPeriodMillis the length of a tick, {@value #MIN_CLOCK_PERIOD} to {@value
+ *     #MAX_CLOCK_PERIOD}
  * @param sendMultiple the number of ticks between two lease renewals, 1 to {@value #MAX_MULTIPLE}
- * @param receiveMultiple the number of missed renewals after which the session ends, {@value #MIN_RECEIVE_MULTIPLE} to {@value #MAX_MULTIPLE}
+ * @param receiveMultiple the number of missed renewals after which the session ends, {@value
+ *     #MIN_RECEIVE_MULTIPLE} to {@value #MAX_MULTIPLE}
  */
 public record Heartbeat(int clockPeriodMillis, int sendMultiple, int receiveMultiple) {
   static final int MIN_CLOCK_PERIOD = 50;

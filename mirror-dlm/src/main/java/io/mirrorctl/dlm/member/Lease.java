@@ -8,9 +8,16 @@ import java.time.InstantSource;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's time-limited permission to perform I/O (docs/protocols/membership.md, The lease). The lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. The age of the lease is measured on both the monotonic clock and the wall clock, and the earlier expiry applies. A process that was suspended therefore finds its lease expired before it does anything else. If the wall clock is set back past the last renewal, the age of the lease is unknown. A lease of unknown age is invalid until the next renewal.
+ * This node's time-limited permission to perform I/O (docs/protocols/membership.md, The lease). The
+ * lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. The age of the
+ * lease is measured on both the monotonic clock and the wall clock, and the earlier expiry applies.
+ * A process that was suspended therefore finds its lease expired before it does anything else. If
+ * the wall clock is set back past the last renewal, the age of the lease is unknown. A lease of
+ * unknown age is invalid until the next renewal.
  *
- * <p>Threading: one thread renews the lease, and any thread may check it without locking. The lease gives no protection if the process pauses between checking the lease and making the system call. The lease also gives no protection if both of the machine's clocks were stopped.
+ * <p>Threading: one thread renews the lease, and any thread may check it without locking. The lease
+ * gives no protection if the process pauses between checking the lease and making the system call.
+ * The lease also gives no protection if both of the machine's clocks were stopped.
  */
 public final class Lease {
   private final Ticker ticker;

@@ -33,9 +33,7 @@ final class LeaseRenewer {
      */
     void renewed(DualClockTimestamp sent);
 
-    /**
-     * Called when the lease has expired. A later renewal may make the lease valid again.
-     */
+    /** Called when the lease has expired. A later renewal may make the lease valid again. */
     void leaseExpired();
 
     /**

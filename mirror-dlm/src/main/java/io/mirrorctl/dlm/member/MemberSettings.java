@@ -170,9 +170,7 @@ public record MemberSettings(
         fenceRetry);
   }
 
-  /**
-   * A mutable copy of the settings, initialized with the values of the enclosing instance.
-   */
+  /** A mutable copy of the settings, initialized with the values of the enclosing instance. */
   private final class Draft {
     SortedMap<String, String> parameters = parameters();
     Heartbeat heartbeat = heartbeat();

@@ -35,7 +35,8 @@ public interface Membership extends AutoCloseable {
   /** Specifies whether an operator confirms that an ejected node can no longer write. */
   enum Vouch {
     /**
-     * The operator confirms that the node is fenced, so the fence agent does not have to. The cluster still waits for the node's lease to expire.
+     * The operator confirms that the node is fenced, so the fence agent does not have to. The
+     * cluster still waits for the node's lease to expire.
      */
     FENCED,
     /** The fence agent, if there is one, must confirm that the node is fenced. */
@@ -156,7 +157,11 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<QuorumResult> arbitrationWinner(Wait wait);
 
   /**
-   * Makes a node the quorum owner, which wins an arbitration in case of a tie. If there is no owner, any member can assign ownership to itself or to another active member. Once there is an owner, only the owner can transfer ownership. If a regroup runs an arbitration while this request is pending, only the winner of that arbitration can become the owner. In that case, a request for any other node is rejected, and the result names the winner.
+   * Makes a node the quorum owner, which wins an arbitration in case of a tie. If there is no
+   * owner, any member can assign ownership to itself or to another active member. Once there is an
+   * owner, only the owner can transfer ownership. If a regroup runs an arbitration while this
+   * request is pending, only the winner of that arbitration can become the owner. In that case, a
+   * request for any other node is rejected, and the result names the winner.
    */
   CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait);
 
@@ -174,7 +179,8 @@ public interface Membership extends AutoCloseable {
   Lease lease();
 
   /**
-   * Returns this node's membership status, for use by its lockspaces. The status is available only after the node has entered the cluster view.
+   * Returns this node's membership status, for use by its lockspaces. The status is available only
+   * after the node has entered the cluster view.
    */
   Standing standing();
 

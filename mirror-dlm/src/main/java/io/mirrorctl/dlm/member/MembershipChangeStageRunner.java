@@ -90,7 +90,9 @@ final class MembershipChangeStageRunner {
   }
 
   /**
-   * Returns a stage that completes when no {@link MembershipListener#settle} callback is running. The stage may complete on any thread. A {@code settle} callback can still perform I/O while the node's other I/O is paused.
+   * Returns a stage that completes when no {@link MembershipListener#settle} callback is running.
+   * The stage may complete on any thread. A {@code settle} callback can still perform I/O while the
+   * node's other I/O is paused.
    */
   CompletionStage<Void> settled() {
     return settled;

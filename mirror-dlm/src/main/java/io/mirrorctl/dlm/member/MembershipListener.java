@@ -5,9 +5,16 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
 /**
- * A listener through which an application receives the events of a node's cluster membership. The listener is called on the membership's event loop and must not block. A callback must run slow work on another thread, and may complete the returned {@code CompletionStage} from any thread. Every member of the cluster receives the same events in the same order. During a regroup, all members complete each stage before any member enters the next.
+ * A listener through which an application receives the events of a node's cluster membership. The
+ * listener is called on the membership's event loop and must not block. A callback must run slow
+ * work on another thread, and may complete the returned {@code CompletionStage} from any thread.
+ * Every member of the cluster receives the same events in the same order. During a regroup, all
+ * members complete each stage before any member enters the next.
  *
- * <p>If a callback throws an exception or its {@code CompletionStage} fails, the node halts with {@link HaltCode#CALLBACK_FAILED}. However, the failure is ignored if the regroup has restarted since the callback began ({@link #regroupRestarted}). A node is ejected if it takes too long to complete a stage of a regroup.
+ * <p>If a callback throws an exception or its {@code CompletionStage} fails, the node halts with
+ * {@link HaltCode#CALLBACK_FAILED}. However, the failure is ignored if the regroup has restarted
+ * since the callback began ({@link #regroupRestarted}). A node is ejected if it takes too long to
+ * complete a stage of a regroup.
  */
 public interface MembershipListener {
 
@@ -45,9 +52,7 @@ public interface MembershipListener {
     return CompletableFuture.completedFuture(null);
   }
 
-  /**
-   * Resumes I/O. Called when there is no longer any reason to keep I/O paused.
-   */
+  /** Resumes I/O. Called when there is no longer any reason to keep I/O paused. */
   default CompletionStage<Void> resumeIo() {
     return CompletableFuture.completedFuture(null);
   }
@@ -70,14 +75,24 @@ public interface MembershipListener {
   }
 
   /**
-   * Lets the members agree on the operations that the dead nodes left unfinished. I/O is still paused, but this callback may write to shared disks. The callback therefore runs only after all other nodes have stopped writing under earlier membership views. If another node could still write, two superblocks with the same event count could differ.
+   * Lets the members agree on the operations that the dead nodes left unfinished. I/O is still
+   * paused, but this callback may write to shared disks. The callback therefore runs only after all
+   * other nodes have stopped writing under earlier membership views. If another node could still
+   * write, two superblocks with the same event count could differ.
    */
   default CompletionStage<Void> settle(ClusterInfo cluster) {
     return CompletableFuture.completedFuture(null);
   }
 
   /**
-   * Called when the regroup has restarted with the given epoch. This method is called only if a stage callback is running on this node or has just finished. The stage callbacks are {@link #holdIo}, {@link #cleanUpFirst}, {@link #cleanUpSecond}, {@link #settle} and {@link #resumeIo}. A regroup restarts when a node joins or goes down. At a restart, a callback may be waiting for a member that has died. After a restart, a waiting callback must complete immediately, either normally or exceptionally. The next stage cannot begin until the waiting callback has completed. If the interrupted callback fails, the failure is ignored. After the restart, all stages are repeated.
+   * Called when the regroup has restarted with the given epoch. This method is called only if a
+   * stage callback is running on this node or has just finished. The stage callbacks are {@link
+   * #holdIo}, {@link #cleanUpFirst}, {@link #cleanUpSecond}, {@link #settle} and {@link #resumeIo}.
+   * A regroup restarts when a node joins or goes down. At a restart, a callback may be waiting for
+   * a member that has died. After a restart, a waiting callback must complete immediately, either
+   * normally or exceptionally. The next stage cannot begin until the waiting callback has
+   * completed. If the interrupted callback fails, the failure is ignored. After the restart, all
+   * stages are repeated.
    */
   default void regroupRestarted(long epoch) {}
 

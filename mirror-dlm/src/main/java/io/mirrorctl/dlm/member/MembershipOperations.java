@@ -138,7 +138,10 @@ final class MembershipOperations {
   }
 
   /**
-   * Records this node's halt in the view, and then ends the session. Once the halt is recorded, other nodes need not wait for this node's lease to expire. This method is called after a halt, when none of this node's I/O can still take effect. The session ends even if the halt cannot be recorded.
+   * Records this node's halt in the view, and then ends the session. Once the halt is recorded,
+   * other nodes need not wait for this node's lease to expire. This method is called after a halt,
+   * when none of this node's I/O can still take effect. The session ends even if the halt cannot be
+   * recorded.
    */
   void recordHaltAndClose(MembershipSession link) {
     Incarnation self = member.self().orElseThrow();

@@ -40,7 +40,8 @@ final class MembershipProtocolParticipant implements Standing {
   private Stage stage = Stage.STABLE;
 
   /**
-   * The members that have not completed the current stage of the regroup. Each entry records when this node last saw the member make progress.
+   * The members that have not completed the current stage of the regroup. Each entry records when
+   * this node last saw the member make progress.
    */
   private final Map<Incarnation, PendingStage> pendingStages = new HashMap<>();
 
@@ -155,7 +156,10 @@ final class MembershipProtocolParticipant implements Standing {
   }
 
   /**
-   * Ejects the members that are late with a lease renewal or with a stage of a regroup. Lateness is measured at the time when this node sent its own latest acknowledged renewal. This node has received all events that occurred before it sent the renewal. After a pause of this node, later events may still be queued in the event loop behind the renewal's reply.
+   * Ejects the members that are late with a lease renewal or with a stage of a regroup. Lateness is
+   * measured at the time when this node sent its own latest acknowledged renewal. This node has
+   * received all events that occurred before it sent the renewal. After a pause of this node, later
+   * events may still be queued in the event loop behind the renewal's reply.
    */
   private void ejectLaggingMembers(long sent) {
     ClusterView view = link.view().view();
@@ -199,7 +203,8 @@ final class MembershipProtocolParticipant implements Standing {
   }
 
   /**
-   * Updates the recorded progress of each member. When a membership change (regroup) restarts, the timer keeps running for any member that has made no progress.
+   * Updates the recorded progress of each member. When a membership change (regroup) restarts, the
+   * timer keeps running for any member that has made no progress.
    */
   private void noteProgress(ClusterView newer, boolean sameEpoch) {
     long now = now();

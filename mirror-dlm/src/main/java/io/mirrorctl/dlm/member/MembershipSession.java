@@ -14,9 +14,7 @@ import java.util.concurrent.CompletableFuture;
  */
 final class MembershipSession {
 
-  /**
-   * A listener for the events that occur until the session is closed.
-   */
+  /** A listener for the events that occur until the session is closed. */
   interface Events {
     void viewChanged(ClusterView view);
 
@@ -98,7 +96,9 @@ final class MembershipSession {
   }
 
   /**
-   * Returns a future that completes when this node has seen all changes made before this call. Changes that only other nodes have observed so far are included. The future also completes when the session ends.
+   * Returns a future that completes when this node has seen all changes made before this call.
+   * Changes that only other nodes have observed so far are included. The future also completes when
+   * the session ends.
    */
   CompletableFuture<Void> catchUp() {
     var done = new CompletableFuture<Void>();

@@ -41,11 +41,13 @@ record MembershipViewEntry(
      */
     QUIET,
     /**
-     * The member has announced that it has left permanently. The next regroup removes the member from the view.
+     * The member has announced that it has left permanently. The next regroup removes the member
+     * from the view.
      */
     LEFT,
     /**
-     * The member has left permanently, like a member in the state {@link #LEFT}, but has not cleaned up.
+     * The member has left permanently, like a member in the state {@link #LEFT}, but has not
+     * cleaned up.
      */
     HALTED;
 

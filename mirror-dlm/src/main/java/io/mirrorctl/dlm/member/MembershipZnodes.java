@@ -17,7 +17,10 @@ final class MembershipZnodes {
   private MembershipZnodes() {}
 
   /**
-   * Returns the path of the marker entry with which an incarnation advertises its capabilities. The marker declares that entries may be removed and recreated, and that a node number may be reassigned to another name. The marker exists as long as the incarnation's session does. Nodes of the first release do not create the marker.
+   * Returns the path of the marker entry with which an incarnation advertises its capabilities. The
+   * marker declares that entries may be removed and recreated, and that a node number may be
+   * reassigned to another name. The marker exists as long as the incarnation's session does. Nodes
+   * of the first release do not create the marker.
    */
   static String aware(Incarnation id) {
     return CLUSTER + "/" + AWARE + name(id);

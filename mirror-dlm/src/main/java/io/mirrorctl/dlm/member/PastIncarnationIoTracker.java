@@ -43,7 +43,8 @@ public final class PastIncarnationIoTracker {
   }
 
   /**
-   * Returns a future that completes when the cluster member has no more I/O in flight. Returns empty unless the member is an earlier incarnation that ran in this process.
+   * Returns a future that completes when the cluster member has no more I/O in flight. Returns
+   * empty unless the member is an earlier incarnation that ran in this process.
    */
   synchronized Optional<CompletableFuture<Void>> end(MembershipViewEntry member) {
     return Optional.ofNullable(ends.get(new IncarnationKey(member.id(), member.session())));

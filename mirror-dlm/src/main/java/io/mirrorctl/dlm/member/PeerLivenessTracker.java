@@ -14,11 +14,17 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
- * A tracker of the members' liveness as seen by this node. The tracker records when each member last renewed its lease. The tracker also records which members can no longer renew their leases, because they have lost their session or were ejected.
+ * A tracker of the members' liveness as seen by this node. The tracker records when each member
+ * last renewed its lease. The tracker also records which members can no longer renew their leases,
+ * because they have lost their session or were ejected.
  *
- * <p>This node always learns of a lease renewal later than the member sent it. This node can miss only those renewals that were sent before it connected or reconnected. A member's lease has therefore expired, by any accurate clock, once {@link #sinceRenewal} reaches the lease duration.
+ * <p>This node always learns of a lease renewal later than the member sent it. This node can miss
+ * only those renewals that were sent before it connected or reconnected. A member's lease has
+ * therefore expired, by any accurate clock, once {@link #sinceRenewal} reaches the lease duration.
  *
- * <p>The end of a session does not imply that the lease has expired. If a write arrives through a ZooKeeper follower, the leader restarts the session timer late or not at all. The ZooKeeper leader may therefore end a session whose lease is still valid.
+ * <p>The end of a session does not imply that the lease has expired. If a write arrives through a
+ * ZooKeeper follower, the leader restarts the session timer late or not at all. The ZooKeeper
+ * leader may therefore end a session whose lease is still valid.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -186,7 +192,8 @@ final class PeerLivenessTracker {
   }
 
   /**
-   * Returns the reason why the entry's owner was ejected, or empty if it was not ejected. If the entry has been modified and cannot be decoded, its owner counts as ejected.
+   * Returns the reason why the entry's owner was ejected, or empty if it was not ejected. If the
+   * entry has been modified and cannot be decoded, its owner counts as ejected.
    */
   static Optional<String> poison(String path, StoreEntry entry) {
     if (entry.version() == 0) {
@@ -218,7 +225,10 @@ final class PeerLivenessTracker {
   }
 
   /**
-   * Returns whether the given member may have been lost in an outage that also affected other nodes. This method assumes an outage if any other node, including this one, has missed lease renewals since the member's last renewal. An outage is also assumed if this node has seen no renewal by the member since joining or reconnecting.
+   * Returns whether the given member may have been lost in an outage that also affected other
+   * nodes. This method assumes an outage if any other node, including this one, has missed lease
+   * renewals since the member's last renewal. An outage is also assumed if this node has seen no
+   * renewal by the member since joining or reconnecting.
    */
   boolean isOutage(Incarnation id) {
     PeerState dead = tracks.get(id);
@@ -276,7 +286,8 @@ final class PeerLivenessTracker {
   }
 
   /**
-   * Returns the time since this node last saw the member renew its lease. If this node may have missed a renewal, it assumes that the renewal happened as late as possible.
+   * Returns the time since this node last saw the member renew its lease. If this node may have
+   * missed a renewal, it assumes that the renewal happened as late as possible.
    */
   Duration sinceRenewal(Incarnation id) {
     return sinceRenewal(id, ticker.read());

@@ -19,7 +19,10 @@ public sealed interface QuorumResult {
   String text();
 
   /**
-   * The result of a successful request. For a query, the {@code node} field names the winner of the arbitration, and is empty if there was no arbitration. For a change, the {@code node} field names the new quorum owner, and is empty if ownership was released.
+   * The result of a successful request. For a query, the {@code node} field names the winner of the
+   * arbitration, and is empty if there was no arbitration. For a change, the {@code node} field
+   * names the new quorum owner, and is empty if ownership was released.
+   *
    * @param epoch the epoch of the regroup to which the result applies
    */
   record Chosen(Optional<Incarnation> node, long epoch) implements QuorumResult {
@@ -31,7 +34,9 @@ public sealed interface QuorumResult {
   }
 
   /**
-   * The request was rejected, because a different node has already been chosen or because the choice is up to another node.
+   * The request was rejected, because a different node has already been chosen or because the
+   * choice is up to another node.
+   *
    * @param chosen the node that was chosen, or empty if the current regroup has not chosen one yet
    */
   record Otherwise(Optional<Incarnation> chosen, String text) implements QuorumResult {}

@@ -6,11 +6,14 @@ package io.mirrorctl.dlm.member;
  */
 public enum Stage {
   /**
-   * The regroup is postponed because a member is unreachable, and has neither paused its I/O nor been declared dead. Until the unreachable member is declared dead, I/O continues under the previous view.
+   * The regroup is postponed because a member is unreachable, and has neither paused its I/O nor
+   * been declared dead. Until the unreachable member is declared dead, I/O continues under the
+   * previous view.
    */
   PUT_OFF,
   /**
-   * All I/O is paused. If necessary, the arbiters decide during this stage which nodes keep running.
+   * All I/O is paused. If necessary, the arbiters decide during this stage which nodes keep
+   * running.
    */
   HOLD,
   /** Every member adopts the new view. */

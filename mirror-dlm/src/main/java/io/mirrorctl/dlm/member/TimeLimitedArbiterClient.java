@@ -77,7 +77,9 @@ final class TimeLimitedArbiterClient {
   }
 
   /**
-   * Handles a view change. The quorum owner gets a head start in the arbitration through a delay (the equaliser). This method ends the delay as soon as a node has won the arbitration. If the regroup restarts, this method abandons the vote.
+   * Handles a view change. The quorum owner gets a head start in the arbitration through a delay
+   * (the equaliser). This method ends the delay as soon as a node has won the arbitration. If the
+   * regroup restarts, this method abandons the vote.
    */
   void viewChanged(ClusterView newer) {
     if (newer.epoch() != newest.epoch()) {

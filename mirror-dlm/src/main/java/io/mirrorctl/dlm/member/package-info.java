@@ -8,8 +8,8 @@
  *   <li>{@code ClusterView} is the agreed list of nodes. {@code ClusterViewTransitionRules}
  *       computes changes to the view, and {@code MembershipProtocolParticipant} reacts to those
  *       changes.
- *   <li>{@code PeerLivenessTracker} observes the other nodes. {@code DeathDetector}, {@code FencingPolicy}
- *       and {@code TimeLimitedArbiterClient} decide which nodes are dead.
+ *   <li>{@code PeerLivenessTracker} observes the other nodes. {@code DeathDetector}, {@code
+ *       FencingPolicy} and {@code TimeLimitedArbiterClient} decide which nodes are dead.
  *   <li>{@code MembershipOperations} and {@code QuorumOperations} handle requests such as ejecting
  *       a node.
  * </ul>

@@ -105,7 +105,8 @@ final class ActiveMessageTransaction implements Transaction, BroadcastTokenReque
   }
 
   /**
-   * Runs the task once the message locks are idle. A message is reported as delivered before its locks are released, so the locks may still be busy with the previous message.
+   * Runs the task once the message locks are idle. A message is reported as delivered before its
+   * locks are released, so the locks may still be busy with the previous message.
    */
   private void whenIdle(Runnable task) {
     if (busy) {

@@ -90,9 +90,7 @@ public sealed interface Answer {
     };
   }
 
-  /**
-   * Decodes an answer. Malformed input is treated as a refusal.
-   */
+  /** Decodes an answer. Malformed input is treated as a refusal. */
   static Answer decode(Bytes note) {
     if (note.size() == 0) {
       return new Accepted();

@@ -12,15 +12,33 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
 /**
- * A channel for broadcasting messages among the members of a lockspace. The channel uses the protocol of Linux's md-cluster, which is built on the locks {@code token}, {@code message} and {@code ack} (docs/protocols/messages.md). The holder of the {@code token} lock is the sender.
+ * A channel for broadcasting messages among the members of a lockspace. The channel uses the
+ * protocol of Linux's md-cluster, which is built on the locks {@code token}, {@code message} and
+ * {@code ack} (docs/protocols/messages.md). The holder of the {@code token} lock is the sender.
  *
- * <p>Every member applies every message exactly once, in the same order, before the sender continues (invariant I6). A node never sends and receives at the same time, and does not receive its own messages. A sender may die after some members have seen its message. If any member may have seen a dead sender's message, all members receive that message before any new one. If a dead sender's message is a {@code Proposal}, the proposal is undone after delivery. If a node dies during a transaction, later transactions report the interruption through {@link Transaction#interrupted}.
+ * <p>Every member applies every message exactly once, in the same order, before the sender
+ * continues (invariant I6). A node never sends and receives at the same time, and does not receive
+ * its own messages. A sender may die after some members have seen its message. If any member may
+ * have seen a dead sender's message, all members receive that message before any new one. If a dead
+ * sender's message is a {@code Proposal}, the proposal is undone after delivery. If a node dies
+ * during a transaction, later transactions report the interruption through {@link
+ * Transaction#interrupted}.
  *
- * <p>A node participates from {@link #join} onward. The channel must receive the events of its lockspace even before {@code join} is called. The caller must therefore forward every {@link LockspaceListener} callback to the channel first.
+ * <p>A node participates from {@link #join} onward. The channel must receive the events of its
+ * lockspace even before {@code join} is called. The caller must therefore forward every {@link
+ * LockspaceListener} callback to the channel first.
  *
- * <p>A sender waits indefinitely for the {@code token} lock, unless the request is cancelled. If a member does not answer a message within the timeout, the sender requests the member's ejection. The sender then waits until the ejected member has left the lockspace. A node that has to stop while waiting for an ejection halts its whole cluster membership. A stopping node also halts if it has sent a message in a transaction that is still open. Merely leaving the lockspace would release the {@code token} lock as if all work were complete, although the node's slot may need a takeover.
+ * <p>A sender waits indefinitely for the {@code token} lock, unless the request is cancelled. If a
+ * member does not answer a message within the timeout, the sender requests the member's ejection.
+ * The sender then waits until the ejected member has left the lockspace. A node that has to stop
+ * while waiting for an ejection halts its whole cluster membership. A stopping node also halts if
+ * it has sent a message in a transaction that is still open. Merely leaving the lockspace would
+ * release the {@code token} lock as if all work were complete, although the node's slot may need a
+ * takeover.
  *
- * <p>Methods may be called from any thread. The channel completes its futures and calls its listener on the event loop, which must be the lockspace's loop. A channel obtained from {@code LockManager} uses callback threads instead of the event loop.
+ * <p>Methods may be called from any thread. The channel completes its futures and calls its
+ * listener on the event loop, which must be the lockspace's loop. A channel obtained from {@code
+ * LockManager} uses callback threads instead of the event loop.
  */
 public final class BroadcastChannel implements LockspaceListener {
   private final BroadcastChannelState state;

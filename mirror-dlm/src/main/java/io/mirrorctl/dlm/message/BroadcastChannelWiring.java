@@ -21,9 +21,21 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The wiring between a lockspace, its broadcast channel and the node's cluster membership. <ul> <li>Lockspace callbacks are forwarded to the channel and then to the listener of the layer above. <li>A member that delays a message too long is ejected from the cluster. The ejection applies to the incarnation that holds the slot, never to a later incarnation of the same node. <li>A node halts ({@link Membership#halt}) if it cannot stay consistent with the other nodes, or if it is no longer in the lockspace. Halting stops the node's I/O and causes its locks to be purged. <li>The lockspace is notified when members have left or died, and when this incarnation ends. </ul>
+ * The wiring between a lockspace, its broadcast channel and the node's cluster membership.
  *
- * <p>One instance serves one lockspace. No method blocks. All work runs on one event loop, which the membership and the lockspace share.
+ * <ul>
+ *   <li>Lockspace callbacks are forwarded to the channel and then to the listener of the layer
+ *       above.
+ *   <li>A member that delays a message too long is ejected from the cluster. The ejection applies
+ *       to the incarnation that holds the slot, never to a later incarnation of the same node.
+ *   <li>A node halts ({@link Membership#halt}) if it cannot stay consistent with the other nodes,
+ *       or if it is no longer in the lockspace. Halting stops the node's I/O and causes its locks
+ *       to be purged.
+ *   <li>The lockspace is notified when members have left or died, and when this incarnation ends.
+ * </ul>
+ *
+ * <p>One instance serves one lockspace. No method blocks. All work runs on one event loop, which
+ * the membership and the lockspace share.
  */
 public final class BroadcastChannelWiring {
   private static final System.Logger LOG = DlmLogger.of(BroadcastChannelWiring.class);

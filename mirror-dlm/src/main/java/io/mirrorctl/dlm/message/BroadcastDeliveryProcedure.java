@@ -216,7 +216,8 @@ final class BroadcastDeliveryProcedure {
   }
 
   /**
-   * Ejects the members that refused a mandatory message (a {@link Fact}). Runs {@code next} once the ejected members have left the lockspace.
+   * Ejects the members that refused a mandatory message (a {@link Fact}). Runs {@code next} once
+   * the ejected members have left the lockspace.
    */
   private void ejectAndAwait(Map<Integer, String> refusals, Fact fact, Runnable next) {
     refusers.addAll(refusals.keySet());

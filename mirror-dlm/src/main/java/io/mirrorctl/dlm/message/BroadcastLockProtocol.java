@@ -21,7 +21,8 @@ interface BroadcastLockProtocol {
   String ownAck();
 
   /**
-   * Returns the lock requests that publish a message. The list begins with the requests that allow receivers to read the message.
+   * Returns the lock requests that publish a message. The list begins with the requests that allow
+   * receivers to read the message.
    */
   List<ResourceRequest> publish(Bytes value, boolean exclusive);
 
@@ -35,26 +36,21 @@ interface BroadcastLockProtocol {
    */
   void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> told);
 
-  /**
-   * Returns the requests that release the sender's locks on the receivers' resources.
-   */
+  /** Returns the requests that release the sender's locks on the receivers' resources. */
   List<ResourceRequest> close();
 
   /** Reads the message after this node has been notified of it. */
   void read(Consumer<ValueBlock> told);
 
-  /**
-   * Returns the lock requests that a receiver makes after it has processed the message.
-   */
+  /** Returns the lock requests that a receiver makes after it has processed the message. */
   List<ResourceRequest> answer(Bytes note);
 
-  /**
-   * Returns the lock requests that a receiver issues when it finds no message to process.
-   */
+  /** Returns the lock requests that a receiver issues when it finds no message to process. */
   List<ResourceRequest> skip();
 
   /**
-   * Returns the lock resource that a receiver waits on after it has answered. The receiver waits on the resource until the sender finishes.
+   * Returns the lock resource that a receiver waits on after it has answered. The receiver waits on
+   * the resource until the sender finishes.
    */
   String waitsOn();
 }

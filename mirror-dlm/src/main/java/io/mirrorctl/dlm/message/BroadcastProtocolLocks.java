@@ -10,7 +10,8 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The interface through which a broadcast channel uses the locks of its message protocol. Futures complete on the event loop.
+ * The interface through which a broadcast channel uses the locks of its message protocol. Futures
+ * complete on the event loop.
  */
 interface BroadcastProtocolLocks {
   /**

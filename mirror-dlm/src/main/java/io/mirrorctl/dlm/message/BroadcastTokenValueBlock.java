@@ -6,9 +6,14 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The value block of the {@code token} lock, which serializes senders. Each holder writes this block when it releases the lock. The sequence number in this block normally matches the one in the {@code message} block. Differing sequence numbers mean that a sender died before all members had answered its message.
+ * The value block of the {@code token} lock, which serializes senders. Each holder writes this
+ * block when it releases the lock. The sequence number in this block normally matches the one in
+ * the {@code message} block. Differing sequence numbers mean that a sender died before all members
+ * had answered its message.
+ *
  * @param sequence the sequence number of the last message that every member has applied
- * @param interrupted whether a holder died and no node has resolved that holder's incomplete work yet
+ * @param interrupted whether a holder died and no node has resolved that holder's incomplete work
+ *     yet
  */
 record BroadcastTokenValueBlock(int sequence, boolean interrupted) {
   private static final byte VERSION = 1;

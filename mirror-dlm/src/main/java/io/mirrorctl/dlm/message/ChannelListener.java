@@ -1,7 +1,10 @@
 package io.mirrorctl.dlm.message;
 
 /**
- * The callbacks of a broadcast channel. The channel uses these callbacks to deliver messages, to request a member's ejection and to halt this node. All callbacks run on the event loop. {@link BroadcastChannelWiring} provides an implementation that forwards ejection and halt requests to the cluster membership.
+ * The callbacks of a broadcast channel. The channel uses these callbacks to deliver messages, to
+ * request a member's ejection and to halt this node. All callbacks run on the event loop. {@link
+ * BroadcastChannelWiring} provides an implementation that forwards ejection and halt requests to
+ * the cluster membership.
  */
 public interface ChannelListener extends MessageListener {
   /**

@@ -12,13 +12,19 @@ import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
- * A message that a node broadcasts to the other members of a lockspace. Nodes that share an array send the messages of Linux's md-cluster. Three additional messages change the set of member disks (docs/protocols/array.md, A change of members). Programs with their own lockspace send {@link Application} messages.
+ * A message that a node broadcasts to the other members of a lockspace. Nodes that share an array
+ * send the messages of Linux's md-cluster. Three additional messages change the set of member disks
+ * (docs/protocols/array.md, A change of members). Programs with their own lockspace send {@link
+ * Application} messages.
  *
- * <p>Any receiver may refuse a {@link Proposal}. If one receiver refuses, all nodes undo the proposal. A {@link Fact} reports something that has already happened, so a node halts if it cannot apply a fact (docs/protocols/messages.md, Answers).
+ * <p>Any receiver may refuse a {@link Proposal}. If one receiver refuses, all nodes undo the
+ * proposal. A {@link Fact} reports something that has already happened, so a node halts if it
+ * cannot apply a fact (docs/protocols/messages.md, Answers).
  *
  * <p>Sizes are in sectors of 512 bytes. Member disks are numbered from 0 to 255.
  *
- * <p>Later releases may add cases and record components. Give every {@code switch} a {@code default} branch, and use accessors instead of record patterns.
+ * <p>Later releases may add cases and record components. Give every {@code switch} a {@code
+ * default} branch, and use accessors instead of record patterns.
  */
 public sealed interface ClusterMessage {
 
@@ -29,7 +35,10 @@ public sealed interface ClusterMessage {
   sealed interface Fact extends ClusterMessage {}
 
   /**
-   * Proposes to add a disk under the given member number, or to resume writes to the disk under that number. A node accepts the proposal if it has the disk or can find it. A node refuses the proposal if earlier I/O to the disk is still in flight.
+   * Proposes to add a disk under the given member number, or to resume writes to the disk under
+   * that number. A node accepts the proposal if it has the disk or can find it. A node refuses the
+   * proposal if earlier I/O to the disk is still in flight.
+   *
    * @param device the UUID of the disk, as stored in its superblock
    */
   record NewDisk(UUID device, int number) implements Proposal {
@@ -44,7 +53,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * One part of a disk's name. Before a {@link NewDisk} message, the sender transmits its name for the new disk in one or more parts.
+   * One part of a disk's name. Before a {@link NewDisk} message, the sender transmits its name for
+   * the new disk in one or more parts.
+   *
    * @param part the index of this part, counted from 0
    * @param parts the total number of parts
    * @param text 1 to 48 non-zero bytes of UTF-8, which may be split in the middle of a character
@@ -104,7 +115,10 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Reports that the sender has lost its session with a member's disk server. Each receiver asks the disk server to terminate the lost session. A receiver refuses this proposal with the reason {@code cut} if the server has terminated the session and the receiver can reach the member. All other receivers accept the proposal.
+   * Reports that the sender has lost its session with a member's disk server. Each receiver asks
+   * the disk server to terminate the lost session. A receiver refuses this proposal with the reason
+   * {@code cut} if the server has terminated the session and the receiver can reach the member. All
+   * other receivers accept the proposal.
    */
   record Cut(int number, LostSession session) implements Proposal {
     public Cut {
@@ -171,12 +185,18 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Announces that the sender holds the {@code resync} lock and is starting to resync. A waiting spare may become active when the resync starts. This message type comes from Linux's md-cluster. Arrays never send this message and ignore it on receipt, because the {@code resync} lock conveys the same information.
+   * Announces that the sender holds the {@code resync} lock and is starting to resync. A waiting
+   * spare may become active when the resync starts. This message type comes from Linux's
+   * md-cluster. Arrays never send this message and ignore it on receipt, because the {@code resync}
+   * lock conveys the same information.
    */
   record ResyncStart() implements Proposal {}
 
   /**
-   * The first step of a change to the set of member disks. Nodes that receive this message start no new I/O to any member. The receivers wait for in-flight I/O to the remaining members, and abandon I/O to the failing members.
+   * The first step of a change to the set of member disks. Nodes that receive this message start no
+   * new I/O to any member. The receivers wait for in-flight I/O to the remaining members, and
+   * abandon I/O to the failing members.
+   *
    * @param events the event count that the superblocks will have at the next step
    * @param failing the numbers of the failed members; empty for other kinds of change
    */
@@ -195,7 +215,8 @@ public sealed interface ClusterMessage {
     /** Any other change: members are added, become active or change roles. */
     OTHER,
     /**
-     * The change reconciles the superblocks, because a node died in the middle of an earlier change.
+     * The change reconciles the superblocks, because a node died in the middle of an earlier
+     * change.
      */
     REGROUPED
   }
@@ -244,7 +265,10 @@ public sealed interface ClusterMessage {
   record ResyncFinished() implements Fact {}
 
   /**
-   * Announces that the sender is leaving with bits set in its bitmap. This message type comes from Linux's md-cluster. Arrays never send this message and ignore it on receipt, because the slot's state already gives the same information.
+   * Announces that the sender is leaving with bits set in its bitmap. This message type comes from
+   * Linux's md-cluster. Arrays never send this message and ignore it on receipt, because the slot's
+   * state already gives the same information.
+   *
    * @param slot the slot whose bitmap must be taken over, from 0 to 65535
    */
   record BitmapNeedsSync(int slot) implements Fact {
@@ -266,7 +290,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Announces that all bitmaps cover the given array size, so the size may be shown to clients. This message type comes from Linux's md-cluster. Arrays neither send nor act on this message, because the superblocks convey the same information.
+   * Announces that all bitmaps cover the given array size, so the size may be shown to clients.
+   * This message type comes from Linux's md-cluster. Arrays neither send nor act on this message,
+   * because the superblocks convey the same information.
    */
   record ChangeCapacity(long sectors) implements Fact {
     public ChangeCapacity {

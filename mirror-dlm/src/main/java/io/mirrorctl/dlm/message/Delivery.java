@@ -29,7 +29,10 @@ public sealed interface Delivery {
   record NotSent(String reason) implements Delivery {}
 
   /**
-   * This node's participation in the lockspace ended before all members had answered. If any member has received the message, all members will receive it. If the message proposes a change, the members normally undo that change. However, the change stays in effect if the sender had already released the {@code token} lock and merely missed the confirmation.
+   * This node's participation in the lockspace ended before all members had answered. If any member
+   * has received the message, all members will receive it. If the message proposes a change, the
+   * members normally undo that change. However, the change stays in effect if the sender had
+   * already released the {@code token} lock and merely missed the confirmation.
    */
   record Lost(String reason) implements Delivery {}
 }

@@ -6,7 +6,10 @@ import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import java.util.List;
 
 /**
- * The receiving side of a broadcast channel. Another node announces a message by requesting this node's {@code ack} lock in EX mode. For each announcement, the receiver reads the message, applies it completely, and answers. The notification of a new message always arrives early enough, so the sender cannot mistake an old answer for a new one.
+ * The receiving side of a broadcast channel. Another node announces a message by requesting this
+ * node's {@code ack} lock in EX mode. For each announcement, the receiver reads the message,
+ * applies it completely, and answers. The notification of a new message always arrives early
+ * enough, so the sender cannot mistake an old answer for a new one.
  */
 final class MessageReceiver {
   private enum Stage {
@@ -33,9 +36,7 @@ final class MessageReceiver {
     return stage == Stage.ARMED;
   }
 
-  /**
-   * Records that another node has requested the {@code ack} lock in exclusive (EX) mode.
-   */
+  /** Records that another node has requested the {@code ack} lock in exclusive (EX) mode. */
   void wanted() {
     wanted = true;
   }
@@ -50,7 +51,9 @@ final class MessageReceiver {
   }
 
   /**
-   * Stops waiting for a sender that does not finish. This method has an effect only if the receiver simply accepted the message. If the receiver gave any other answer, it keeps waiting so that the sender can read the answer.
+   * Stops waiting for a sender that does not finish. This method has an effect only if the receiver
+   * simply accepted the message. If the receiver gave any other answer, it keeps waiting so that
+   * the sender can read the answer.
    */
   void stopWaiting() {
     if (stage == Stage.ANSWERED && state.answer() instanceof Answer.Accepted) {

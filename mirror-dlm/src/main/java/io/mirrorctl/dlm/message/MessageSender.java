@@ -15,9 +15,15 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The sending side of a broadcast channel. The sender keeps a queue of requests to send. For one request at a time, the sender acquires the {@code token} lock, which keeps other nodes from sending.
+ * The sending side of a broadcast channel. The sender keeps a queue of requests to send. For one
+ * request at a time, the sender acquires the {@code token} lock, which keeps other nodes from
+ * sending.
  *
- * <p>Normally, one commit both acquires the {@code token} lock and publishes the message. Another sender may have died in the middle of a delivery, leaving a message that some members have not answered. If a delivery may have been interrupted, this node first looks for the unanswered message in the {@code message} lock. This node completes an interrupted delivery before it sends anything else. See docs/protocols/messages.md.
+ * <p>Normally, one commit both acquires the {@code token} lock and publishes the message. Another
+ * sender may have died in the middle of a delivery, leaving a message that some members have not
+ * answered. If a delivery may have been interrupted, this node first looks for the unanswered
+ * message in the {@code message} lock. This node completes an interrupted delivery before it sends
+ * anything else. See docs/protocols/messages.md.
  */
 final class MessageSender {
   private final BroadcastChannelState state;
@@ -29,7 +35,8 @@ final class MessageSender {
   private Optional<BroadcastTokenRequest> current = Optional.empty();
 
   /**
-   * Whether this node has combined its request for the {@code token} lock with the message. A combined request lets one commit both grant the lock and publish the message.
+   * Whether this node has combined its request for the {@code token} lock with the message. A
+   * combined request lets one commit both grant the lock and publish the message.
    */
   private boolean combinedRequestPending;
 
@@ -67,9 +74,7 @@ final class MessageSender {
     return holds;
   }
 
-  /**
-   * Returns whether this node's {@code MessageReceiver} may request its locks now.
-   */
+  /** Returns whether this node's {@code MessageReceiver} may request its locks now. */
   boolean allowsReceiving() {
     return !holds && !combinedRequestPending;
   }
@@ -120,7 +125,9 @@ final class MessageSender {
   }
 
   /**
-   * Handles the death of a member. The member may have died in the middle of sending a message. This node can rule out a partly delivered message only if it is sure that it holds the {@code token} lock.
+   * Handles the death of a member. The member may have died in the middle of sending a message.
+   * This node can rule out a partly delivered message only if it is sure that it holds the {@code
+   * token} lock.
    */
   void onMemberDeath() {
     if (joined && (!holds || releasingToken)) {
@@ -136,9 +143,7 @@ final class MessageSender {
     rounds.gone(slot);
   }
 
-  /**
-   * Resumes sending once this node has finished receiving messages.
-   */
+  /** Resumes sending once this node has finished receiving messages. */
   void armed() {
     whenArmed.ifPresent(task -> {
       whenArmed = Optional.empty();
@@ -199,7 +204,8 @@ final class MessageSender {
   }
 
   /**
-   * Requests the {@code token} lock and publishes the message in one batch. This method handles the common case, and needs only one commit if the lock is free.
+   * Requests the {@code token} lock and publishes the message in one batch. This method handles the
+   * common case, and needs only one commit if the lock is free.
    */
   private void requestTokenAndPublish(ClusterMessage message) {
     asks = true;
@@ -304,7 +310,9 @@ final class MessageSender {
   }
 
   /**
-   * Examines the value block of the {@code message} lock, and finishes delivering any message that was only partly delivered.
+   * Examines the value block of the {@code message} lock, and finishes delivering any message that
+   * was only partly delivered.
+   *
    * @param exclusive whether this node holds the lock in EX mode rather than NL
    * @param joining whether this node was not a member when the value was written
    */

@@ -13,7 +13,9 @@ public final class Pending<T> {
   }
 
   /**
-   * Returns the outcome. If the channel comes from {@code LockManager}, cancelling this future or letting it time out is equivalent to calling {@link #cancel}. Cancelling the future or letting it time out also ends any transaction that has begun in the meantime.
+   * Returns the outcome. If the channel comes from {@code LockManager}, cancelling this future or
+   * letting it time out is equivalent to calling {@link #cancel}. Cancelling the future or letting
+   * it time out also ends any transaction that has begun in the meantime.
    */
   public CompletableFuture<T> outcome() {
     return outcome;

@@ -12,9 +12,13 @@ import java.util.Map;
 import java.util.function.Consumer;
 
 /**
- * A message exchange that gives each receiver its own {@code ack} resource. No two receivers ever change the same record, so the cost does not grow with the number of receivers (decision 6).
+ * A message exchange that gives each receiver its own {@code ack} resource. No two receivers ever
+ * change the same record, so the cost does not grow with the number of receivers (decision 6).
  *
- * <p>A receiver needs no lock on the {@code message} resource, because no node overwrites a message before the receiver has answered it. A receiver may read a message before the sender requests an answer. Each answer therefore identifies the message that it belongs to. If the sender asks about a message that has already been applied, the receiver repeats its answer.
+ * <p>A receiver needs no lock on the {@code message} resource, because no node overwrites a message
+ * before the receiver has answered it. A receiver may read a message before the sender requests an
+ * answer. Each answer therefore identifies the message that it belongs to. If the sender asks about
+ * a message that has already been applied, the receiver repeats its answer.
  */
 final class PerReceiverAckExchange implements BroadcastLockProtocol {
   private final BroadcastChannelState state;
@@ -70,7 +74,8 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
   }
 
   /**
-   * Requests the receiver's answer. If the result is a late answer to the previous message, this method asks again.
+   * Requests the receiver's answer. If the result is a late answer to the previous message, this
+   * method asks again.
    */
   private void requestAnswer(
       int slot,
@@ -119,7 +124,9 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
   }
 
   /**
-   * Returns the lock requests that repeat this node's last answer. The node that requested the {@code ack} lock may have died. Even if the requester has died, this node must change its {@code ack} lock in order to be notified of the next request.
+   * Returns the lock requests that repeat this node's last answer. The node that requested the
+   * {@code ack} lock may have died. Even if the requester has died, this node must change its
+   * {@code ack} lock in order to be notified of the next request.
    */
   @Override
   public List<ResourceRequest> skip() {

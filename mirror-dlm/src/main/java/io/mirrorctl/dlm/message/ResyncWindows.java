@@ -51,7 +51,10 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Creates the announcement for the given resync windows. The announcement's bit mask shows which parts of the last window will be copied. Each part is rounded outwards to whole granules, where a granule is the range that one mask bit covers. The first window needs no mask, because an earlier announcement already described it.
+   * Creates the announcement for the given resync windows. The announcement's bit mask shows which
+   * parts of the last window will be copied. Each part is rounded outwards to whole granules, where
+   * a granule is the range that one mask bit covers. The first window needs no mask, because an
+   * earlier announcement already described it.
    */
   public static ResyncWindows of(List<Window> windows) {
     Window last = windows.getLast();

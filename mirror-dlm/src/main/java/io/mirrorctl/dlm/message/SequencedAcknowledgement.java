@@ -25,7 +25,8 @@ record SequencedAcknowledgement(int sequence, Answer answer) {
   }
 
   /**
-   * Decodes a receiver's answer from the note field of its lock entry. The note must be a reply to a message.
+   * Decodes a receiver's answer from the note field of its lock entry. The note must be a reply to
+   * a message.
    */
   static Answer answer(Bytes note) {
     return Answer.decode(Bytes.of(note.buffer().position(AT_ANSWER)));

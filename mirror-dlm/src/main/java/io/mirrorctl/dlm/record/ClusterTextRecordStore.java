@@ -25,11 +25,17 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * A collection of named text records that the nodes of a cluster share. All records in a collection are of the same kind. Each record holds at most {@link #MAX_BYTES} bytes.
+ * A collection of named text records that the nodes of a cluster share. All records in a collection
+ * are of the same kind. Each record holds at most {@link #MAX_BYTES} bytes.
  *
- * <p>A change succeeds only if the record has the expected version and the writer is still in the cluster. The record's version and the writer's membership are checked in the same commit. Removing a record resets its version number. To remove a record safely, a node must therefore hold a lock that excludes other writers.
+ * <p>A change succeeds only if the record has the expected version and the writer is still in the
+ * cluster. The record's version and the writer's membership are checked in the same commit.
+ * Removing a record resets its version number. To remove a record safely, a node must therefore
+ * hold a lock that excludes other writers.
  *
- * <p>Threading: methods may be called from any thread. The store completes its futures and reports changes on the node's event loop. All operations wait as long as the servers are unreachable. Once the session is lost, all operations fail with a {@link StoreException}.
+ * <p>Threading: methods may be called from any thread. The store completes its futures and reports
+ * changes on the node's event loop. All operations wait as long as the servers are unreachable.
+ * Once the session is lost, all operations fail with a {@link StoreException}.
  */
 public final class ClusterTextRecordStore {
   /** The maximum size of a record's text, in bytes of UTF-8. */

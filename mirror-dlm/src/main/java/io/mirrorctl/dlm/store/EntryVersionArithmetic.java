@@ -9,7 +9,8 @@ package io.mirrorctl.dlm.store;
  */
 public final class EntryVersionArithmetic {
   /**
-   * The value that stands for no version. This is the only value that an entry's version never takes.
+   * The value that stands for no version. This is the only value that an entry's version never
+   * takes.
    */
   public static final int NONE = -1;
 

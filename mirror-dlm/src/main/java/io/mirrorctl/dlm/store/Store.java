@@ -55,7 +55,8 @@ public interface Store extends AutoCloseable {
   CompletableFuture<Optional<StoreEntry>> read(String path);
 
   /**
-   * Returns the names of the direct children of the path, in no particular order. The list is empty if the entry has no children or does not exist.
+   * Returns the names of the direct children of the path, in no particular order. The list is empty
+   * if the entry has no children or does not exist.
    */
   CompletableFuture<List<String>> children(String path);
 

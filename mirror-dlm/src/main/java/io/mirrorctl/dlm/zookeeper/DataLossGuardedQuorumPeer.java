@@ -10,11 +10,17 @@ import org.apache.zookeeper.server.quorum.Vote;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A ZooKeeper server that abstains from leader elections if its data directory is empty, unless the whole ensemble is new.
+ * A ZooKeeper server that abstains from leader elections if its data directory is empty, unless the
+ * whole ensemble is new.
  *
- * <p>A reinstalled server has lost the transactions that it acknowledged. If a reinstalled server and a lagging server formed a majority, the ensemble would lose acknowledged transactions. A server without data therefore abstains until the other servers have elected a leader and it has synchronized with that leader.
+ * <p>A reinstalled server has lost the transactions that it acknowledged. If a reinstalled server
+ * and a lagging server formed a majority, the ensemble would lose acknowledged transactions. A
+ * server without data therefore abstains until the other servers have elected a leader and it has
+ * synchronized with that leader.
  *
- * <p>ZooKeeper already ignores a server's vote if the server's last transaction ID is -1. However, ZooKeeper relies on the operator to say whether an ensemble is new. This class infers whether the ensemble is new from the last transaction ID of the elected server.
+ * <p>ZooKeeper already ignores a server's vote if the server's last transaction ID is -1. However,
+ * ZooKeeper relies on the operator to say whether an ensemble is new. This class infers whether the
+ * ensemble is new from the last transaction ID of the elected server.
  */
 final class DataLossGuardedQuorumPeer extends QuorumPeer {
   private static final System.Logger LOG = DlmLogger.of(DataLossGuardedQuorumPeer.class);
@@ -36,7 +42,8 @@ final class DataLossGuardedQuorumPeer extends QuorumPeer {
       abstaining = true;
       LOG.log(
           Level.WARNING,
-          "this ZooKeeper server has no data yet; it will join the ensemble after a" + " majority of the other servers has elected a leader");
+          "this ZooKeeper server has no data yet; it will join the ensemble after a"
+              + " majority of the other servers has elected a leader");
       throw new IllegalStateException("the leader election is repeated without this server's vote");
     }
     super.setCurrentVote(elected);

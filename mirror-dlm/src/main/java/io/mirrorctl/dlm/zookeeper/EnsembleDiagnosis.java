@@ -239,7 +239,8 @@ final class EnsembleDiagnosis {
   }
 
   /**
-   * Waits briefly for a TLS alert from the server before sending anything. Sending data first could break the connection and lose the server's alert.
+   * Waits briefly for a TLS alert from the server before sending anything. Sending data first could
+   * break the connection and lose the server's alert.
    */
   private static void awaitRefusal(SSLSocket socket) throws IOException {
     socket.setSoTimeout(REFUSAL_MILLIS);

@@ -158,14 +158,16 @@ final class EnsembleServers {
     if (!servers.equals(used)) {
       LOG.log(
           Level.WARNING,
-          "the ZooKeeper servers have changed to {0}; before you restart this process," + " update its configuration, which still lists {1}",
+          "the ZooKeeper servers have changed to {0}; before you restart this process,"
+              + " update its configuration, which still lists {1}",
           servers,
           configured);
       try {
         session.updateServerList(servers);
         used = servers;
       } catch (IOException e) {
-        LOG.log(Level.WARNING, "cannot switch to the new ZooKeeper servers %s".formatted(servers), e);
+        LOG.log(
+            Level.WARNING, "cannot switch to the new ZooKeeper servers %s".formatted(servers), e);
       }
     }
   }

@@ -64,7 +64,8 @@ record RootZnode(String path) {
   }
 
   /**
-   * Creates a znode and any missing ancestors. This method never accesses an existing ancestor, because the ZooKeeper user may lack permission to do so.
+   * Creates a znode and any missing ancestors. This method never accesses an existing ancestor,
+   * because the ZooKeeper user may lack permission to do so.
    */
   private static void createWithParents(
       CuratorFramework curator, String znode, Function<String, List<ACL>> owner, byte[] data)

@@ -44,7 +44,9 @@ final class SingleSessionZooKeeper extends ZooKeeper {
   }
 
   /**
-   * Submits a transaction like {@code multi}, but also reports the transaction ID (zxid). The standard {@code multi} call returns no zxid if the transaction contains only checks and deletions.
+   * Submits a transaction like {@code multi}, but also reports the transaction ID (zxid). The
+   * standard {@code multi} call returns no zxid if the transaction contains only checks and
+   * deletions.
    */
   void commit(List<Op> parts, CommitCallback answer) {
     var header = new RequestHeader();

@@ -47,7 +47,8 @@ public final class TcpProxy implements AutoCloseable {
   }
 
   /**
-   * Creates a proxy that listens on a free port and forwards to the same port on another address of this host. Use this method for clients that resolve the server's host name themselves.
+   * Creates a proxy that listens on a free port and forwards to the same port on another address of
+   * this host. Use this method for clients that resolve the server's host name themselves.
    */
   public static TcpProxy toSamePortOn(String host) {
     return new TcpProxy(host, 0);

@@ -122,7 +122,8 @@ final class ZooKeeperConnector {
     } catch (KeeperException.NoAuthException e) {
       throw new StoreException(
           Kind.USER_REFUSED,
-          "ZooKeeper %s denies access to znode %s for %s".formatted(servers(), e.getPath(), describeUser()),
+          "ZooKeeper %s denies access to znode %s for %s"
+              .formatted(servers(), e.getPath(), describeUser()),
           e);
     } catch (KeeperException.ConnectionLossException e) {
       throw diagnosis.timeoutException();

@@ -22,9 +22,13 @@ final class ZooKeeperOps {
   private ZooKeeperOps() {}
 
   /**
-   * Translates a commit into ZooKeeper operations. If a write would leave its znode at version -1, the write is repeated so that no client sees version -1. The repeated write goes at the end of the transaction, so that the other operations keep their indices.
+   * Translates a commit into ZooKeeper operations. If a write would leave its znode at version -1,
+   * the write is repeated so that no client sees version -1. The repeated write goes at the end of
+   * the transaction, so that the other operations keep their indices.
    *
-   * <p>Some servers skip version -1 themselves (ZOOKEEPER-4743). On a server that skips version -1, the repeated write leaves the znode at version 1 instead of 0. The writer then sees one version more than it expects, as if another client had stored the same data.
+   * <p>Some servers skip version -1 themselves (ZOOKEEPER-4743). On a server that skips version -1,
+   * the repeated write leaves the znode at version 1 instead of 0. The writer then sees one version
+   * more than it expects, as if another client had stored the same data.
    */
   static List<org.apache.zookeeper.Op> toZooKeeper(
       List<StoreOp> ops, RootZnode root, Function<String, List<ACL>> owner) {

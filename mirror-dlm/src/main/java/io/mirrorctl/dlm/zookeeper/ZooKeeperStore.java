@@ -42,11 +42,29 @@ import org.apache.zookeeper.data.Stat;
 /**
  * A {@link Store} that is backed by one ZooKeeper session.
  *
- * <p>Reads are retried after a lost connection; commits never are. After a lost connection, the store first sends a barrier, which is a commit that changes nothing. {@link SessionEvent#RECONNECTED} is reported when the barrier's response arrives. A read after the barrier sees all earlier commits of all sessions. Once the barrier completes, each earlier request of this session has either been applied or never will be. ZooKeeper's {@code sync} cannot replace the barrier, because {@code sync} may miss commits during a leader change.
+ * <p>Reads are retried after a lost connection; commits never are. After a lost connection, the
+ * store first sends a barrier, which is a commit that changes nothing. {@link
+ * SessionEvent#RECONNECTED} is reported when the barrier's response arrives. A read after the
+ * barrier sees all earlier commits of all sessions. Once the barrier completes, each earlier
+ * request of this session has either been applied or never will be. ZooKeeper's {@code sync} cannot
+ * replace the barrier, because {@code sync} may miss commits during a leader change.
  *
- * <p>The guarantees of {@link Store} rest on the following properties of ZooKeeper. <ul> <li>Every commit passes through the leader's log, even a commit that fails. The response to a commit therefore follows all earlier changes. <li>On one connection, a server sends watch events before later responses. <li>A server refuses a session if the session has already seen newer data than the server has. A session therefore never sees the znode tree return to an older state. <li>The leader refuses requests from sessions that have ended. After a session has moved to another server, the leader also refuses its requests from the old server. <li>After reconnecting, the client registers its watches again before it sends anything else. </ul>
+ * <p>The guarantees of {@link Store} rest on the following properties of ZooKeeper.
  *
- * <p>Threading: all state is confined to the event loop. A request from another thread is first passed to the loop. Responses and events from the servers pass through ZooKeeper's single event thread and reach the loop in the same order.
+ * <ul>
+ *   <li>Every commit passes through the leader's log, even a commit that fails. The response to a
+ *       commit therefore follows all earlier changes.
+ *   <li>On one connection, a server sends watch events before later responses.
+ *   <li>A server refuses a session if the session has already seen newer data than the server has.
+ *       A session therefore never sees the znode tree return to an older state.
+ *   <li>The leader refuses requests from sessions that have ended. After a session has moved to
+ *       another server, the leader also refuses its requests from the old server.
+ *   <li>After reconnecting, the client registers its watches again before it sends anything else.
+ * </ul>
+ *
+ * <p>Threading: all state is confined to the event loop. A request from another thread is first
+ * passed to the loop. Responses and events from the servers pass through ZooKeeper's single event
+ * thread and reach the loop in the same order.
  */
 public final class ZooKeeperStore implements Store {
   private enum State {
@@ -57,7 +75,8 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * The divisor that gives the retry delay from the session timeout. The retry delay applies when overloaded servers throttle a request.
+   * The divisor that gives the retry delay from the session timeout. The retry delay applies when
+   * overloaded servers throttle a request.
    */
   private static final int RETRIES_PER_SESSION_TIMEOUT = 20;
 
@@ -75,7 +94,8 @@ public final class ZooKeeperStore implements Store {
   private boolean closed;
 
   /**
-   * The sequence number of the most recent barrier (an empty commit). Only the response to the most recent barrier counts, because a barrier covers only the requests that were sent before it.
+   * The sequence number of the most recent barrier (an empty commit). Only the response to the most
+   * recent barrier counts, because a barrier covers only the requests that were sent before it.
    */
   private int lastBarrier;
 

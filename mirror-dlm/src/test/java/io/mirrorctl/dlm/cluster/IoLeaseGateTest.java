@@ -155,7 +155,8 @@ class IoLeaseGateTest {
       begun.complete(null);
       answers.join();
     });
-    try (var device = new LeasedDevice(disk, new ArrayIoLease(gate, new PostLeaseWriteRegistry()))) {
+    try (var device =
+        new LeasedDevice(disk, new ArrayIoLease(gate, new PostLeaseWriteRegistry()))) {
       var write =
           CompletableFuture.runAsync(() -> {
             try {

@@ -77,7 +77,9 @@ class RefusedJoinTest {
     membership.leave().join();
     JoinResult refused = join(as("mallory:secret"), LONG).join();
     assertThat(refused).isInstanceOf(JoinResult.Fault.class);
-    assertThat(refused.text()).contains("node 1 cannot join").contains("denies access to znode /owned");
+    assertThat(refused.text())
+        .contains("node 1 cannot join")
+        .contains("denies access to znode /owned");
   }
 
   @Test

@@ -10,7 +10,8 @@ import java.util.stream.Stream;
 
 /** Stops and starts the disk servers of a simulated cluster. */
 record SimulatedDiskServers(SimulatedCluster world) {
-  private static Stream<ShutdownListener> listeners(SimulatedHost host, SimulatedSharedDisk member) {
+  private static Stream<ShutdownListener> listeners(
+      SimulatedHost host, SimulatedSharedDisk member) {
     return host.life().stream()
         .flatMap(life -> member.pathsOf(life).stream())
         .flatMap(path -> path.shutdownListener().stream());

@@ -11,7 +11,8 @@ class SimulatedSharedDiskTest {
   private static final Duration TIMEOUT = Duration.ofMillis(100);
 
   private final Simulation simulation = new Simulation(1);
-  private final SimulatedSharedDisk disk = new SimulatedSharedDisk("disk", 1 << 20, TIMEOUT, simulation, () -> {});
+  private final SimulatedSharedDisk disk =
+      new SimulatedSharedDisk("disk", 1 << 20, TIMEOUT, simulation, () -> {});
   private final AtomicBoolean answered = new AtomicBoolean();
 
   private void write() {

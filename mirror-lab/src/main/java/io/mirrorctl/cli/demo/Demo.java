@@ -44,7 +44,9 @@ record Demo(DemoInputFile input, Optional<Path> keep, Console console) {
   }
 
   /**
-   * Runs a scenario. Afterwards, all processes are stopped, and all files are deleted except those that the user asked to keep.
+   * Runs a scenario. Afterwards, all processes are stopped, and all files are deleted except those
+   * that the user asked to keep.
+   *
    * @param nodes the number of nodes that use the mirror
    */
   CommandOutputReport run(int nodes, Scenario story) throws IOException, InterruptedException {

@@ -180,7 +180,8 @@ final class DemoSteps {
   }
 
   /**
-   * Waits until the second node has taken over from the first, and returns the time between the kill and the takeover.
+   * Waits until the second node has taken over from the first, and returns the time between the
+   * kill and the takeover.
    */
   long awaitTakeover() throws IOException, InterruptedException {
     long took;

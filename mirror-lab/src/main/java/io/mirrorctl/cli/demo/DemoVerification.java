@@ -6,7 +6,10 @@ import java.security.MessageDigest;
 import java.util.HexFormat;
 
 /**
- * The result of verifying a mirror after a node died while overwriting its data. Acknowledged writes must read back as new data, and ranges that were never sent must still hold the old data. Each unit that was in flight must be entirely old or entirely new.
+ * The result of verifying a mirror after a node died while overwriting its data. Acknowledged
+ * writes must read back as new data, and ranges that were never sent must still hold the old data.
+ * Each unit that was in flight must be entirely old or entirely new.
+ *
  * @param sha256 the hash of all data that was read
  * @param wrongAt the offset of the first unit that violates these rules, or -1
  * @param unansweredNew the number of bytes that were in flight and are new
@@ -19,7 +22,11 @@ record DemoVerification(String sha256, long wrongAt, long unansweredNew) {
    * @param after the writer's record of sent and acknowledged blocks
    */
   static DemoVerification verify(
-      DemoDataSource mirror, long bytes, DemoDataSource before, DemoDataSource then, DemoDataWriter after)
+      DemoDataSource mirror,
+      long bytes,
+      DemoDataSource before,
+      DemoDataSource then,
+      DemoDataWriter after)
       throws IOException {
     var eye = new Verifier(before, then, after);
     mirror.each(bytes, eye::take);

@@ -67,7 +67,9 @@ final class IscsiFailoverScenario {
   }
 
   /**
-   * Returns a free port at a random loopback address. The node does not open the port until an iSCSI target exists. The random address makes it unlikely that another process takes the port before the node opens it.
+   * Returns a free port at a random loopback address. The node does not open the port until an
+   * iSCSI target exists. The random address makes it unlikely that another process takes the port
+   * before the node opens it.
    */
   private String portal() throws IOException {
     byte[] address = {127, part(), part(), part()};

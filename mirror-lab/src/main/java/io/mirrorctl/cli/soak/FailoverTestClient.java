@@ -57,9 +57,7 @@ public abstract class FailoverTestClient implements AutoCloseable {
         });
   }
 
-  /**
-   * A connection, or its equivalent, to one incarnation of a node.
-   */
+  /** A connection, or its equivalent, to one incarnation of a node. */
   public interface Visit extends AutoCloseable {
     /**
      * Runs the client's workload. Returns false if the node failed, and true if the work is

@@ -65,7 +65,9 @@ final class SoakFaultInjector {
   }
 
   /**
-   * Injects one fault and then removes it. The cluster may still be recovering when this method returns. Before a disk fault, this method brings both disks in sync, because an array never marks its last in-sync disk as failed.
+   * Injects one fault and then removes it. The cluster may still be recovering when this method
+   * returns. Before a disk fault, this method brings both disks in sync, because an array never
+   * marks its last in-sync disk as failed.
    */
   void injectFault() throws IOException, InterruptedException {
     Fault fault = Fault.values()[random.nextInt(Fault.values().length)];

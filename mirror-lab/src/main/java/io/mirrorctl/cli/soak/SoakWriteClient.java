@@ -121,7 +121,8 @@ public final class SoakWriteClient extends FailoverTestClient {
     }
 
     /**
-     * Stops writing, but keeps the connection open until the node has resumed or died. A node that resumes must not execute the requests that are still queued in the socket.
+     * Stops writing, but keeps the connection open until the node has resumed or died. A node that
+     * resumes must not execute the requests that are still queued in the socket.
      */
     @Override
     public void abandon() {

@@ -37,7 +37,8 @@ public record ArrayDetail(
   public record Slot(int slot, String node, String state, OptionalLong dirtyChunks) {}
 
   /**
-   * Converts array details to this deprecated type, so that commands from the first release can read them.
+   * Converts array details to this deprecated type, so that commands from the first release can
+   * read them.
    */
   public static ArrayDetail of(io.mirrorctl.node.daemon.ArrayDetail now) {
     return JsonMapper.shared().convertValue(now, ArrayDetail.class);

@@ -11,7 +11,10 @@ import java.nio.file.FileSystemException;
 import java.nio.file.NoSuchFileException;
 
 /**
- * The exit status and error message that the user sees when a command fails with an exception. This is the only class that converts exceptions to text and exit statuses, both for commands and for a node's responses.
+ * The exit status and error message that the user sees when a command fails with an exception. This
+ * is the only class that converts exceptions to text and exit statuses, both for commands and for a
+ * node's responses.
+ *
  * @param text one line without control characters, in the form {@code WHAT: WHY; what to do}
  */
 public record CommandFailure(ExitCode code, String text) {

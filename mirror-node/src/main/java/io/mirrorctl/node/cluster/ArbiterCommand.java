@@ -15,9 +15,16 @@ import java.util.concurrent.Executor;
 import java.util.function.IntFunction;
 
 /**
- * An arbiter that runs a shell command. The environment variable {@code MIRRORCTL_BY} contains this node's name. Exit status 0 means that this node wins the arbitration, and any other outcome means that this node loses.
+ * An arbiter that runs a shell command. The environment variable {@code MIRRORCTL_BY} contains this
+ * node's name. Exit status 0 means that this node wins the arbitration, and any other outcome means
+ * that this node loses.
  *
- * <p>When nodes were lost, {@code MIRRORCTL_QUESTION} has the value "stay". For the question "stay", three variables list the nodes. {@code MIRRORCTL_DEAD} lists the nodes that died. {@code MIRRORCTL_ACCUSED} lists the nodes that others cannot reach. {@code MIRRORCTL_NODES} lists the remaining nodes. The node names in each list are separated by spaces. {@code MIRRORCTL_EPOCH} is the same on all nodes that are asked about the same incident. When this node has lost an arbitration and wants to rejoin, {@code MIRRORCTL_QUESTION} has the value "return".
+ * <p>When nodes were lost, {@code MIRRORCTL_QUESTION} has the value "stay". For the question
+ * "stay", three variables list the nodes. {@code MIRRORCTL_DEAD} lists the nodes that died. {@code
+ * MIRRORCTL_ACCUSED} lists the nodes that others cannot reach. {@code MIRRORCTL_NODES} lists the
+ * remaining nodes. The node names in each list are separated by spaces. {@code MIRRORCTL_EPOCH} is
+ * the same on all nodes that are asked about the same incident. When this node has lost an
+ * arbitration and wants to rejoin, {@code MIRRORCTL_QUESTION} has the value "return".
  */
 final class ArbiterCommand implements Arbiter {
   private static final System.Logger LOG = System.getLogger(ArbiterCommand.class.getName());

@@ -137,9 +137,7 @@ public record ClusterConfig(
     return name;
   }
 
-  /**
-   * Returns the heartbeat settings that approximate the configured session timeout.
-   */
+  /** Returns the heartbeat settings that approximate the configured session timeout. */
   Heartbeat heartbeat() {
     return heartbeat(sessionTimeout);
   }

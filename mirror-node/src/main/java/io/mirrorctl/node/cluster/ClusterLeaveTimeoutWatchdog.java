@@ -14,7 +14,8 @@ import java.util.concurrent.TimeUnit;
  * work.
  */
 final class ClusterLeaveTimeoutWatchdog implements AutoCloseable {
-  private static final System.Logger LOG = System.getLogger(ClusterLeaveTimeoutWatchdog.class.getName());
+  private static final System.Logger LOG =
+      System.getLogger(ClusterLeaveTimeoutWatchdog.class.getName());
 
   /** The time that a node may take to leave if ZooKeeper is responding. */
   private static final Duration TIMEOUT = Duration.ofSeconds(60);
@@ -64,7 +65,8 @@ final class ClusterLeaveTimeoutWatchdog implements AutoCloseable {
     ended = true;
     LOG.log(
         Level.WARNING,
-        "node {0} is exiting without leaving its cluster cleanly, because {1}. The" + " other nodes will take over when its lease expires",
+        "node {0} is exiting without leaving its cluster cleanly, because {1}. The"
+            + " other nodes will take over when its lease expires",
         name,
         away ? "ZooKeeper does not answer" : "that took too long");
     env.io().execute(node::close);

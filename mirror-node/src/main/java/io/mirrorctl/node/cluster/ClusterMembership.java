@@ -200,7 +200,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Waits until the disk requests of the node's first incarnation can no longer take effect. Call this method after the first incarnation has ended.
+   * Waits until the disk requests of the node's first incarnation can no longer take effect. Call
+   * this method after the first incarnation has ended.
+   *
    * @throws IOException if disks have not responded after several seconds
    */
   public void awaitSilence() throws IOException {

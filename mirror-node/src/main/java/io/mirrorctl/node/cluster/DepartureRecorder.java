@@ -22,7 +22,11 @@ import java.util.Set;
 import java.util.function.UnaryOperator;
 
 /**
- * A recorder that stores when each node left the cluster and whether the node died. Operators need the departure times and causes. A departed node may just be restarting, so its record also keeps its number reserved. The methods block. A failure to record a departure is harmless: the node's number is reassigned sooner, and the node is not reported as missing.
+ * A recorder that stores when each node left the cluster and whether the node died. Operators need
+ * the departure times and causes. A departed node may just be restarting, so its record also keeps
+ * its number reserved. The methods block. A failure to record a departure is harmless: the node's
+ * number is reassigned sooner, and the node is not reported as missing.
+ *
  * @param own the number of this node
  */
 record DepartureRecorder(Store store, int own, InstantSource clock) {
@@ -31,7 +35,8 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
   private static final String WHAT = "the last-seen times of the nodes";
 
   /**
-   * Records the death of another node. Only one of the surviving nodes records the death. Nodes that run earlier releases never record deaths.
+   * Records the death of another node. Only one of the surviving nodes records the death. Nodes
+   * that run earlier releases never record deaths.
    */
   void died(Incarnation dead) {
     int number = dead.node();
@@ -80,7 +85,8 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
   }
 
   /**
-   * Stops expecting a dead node to return. The result is false if the cluster was not expecting the node to return.
+   * Stops expecting a dead node to return. The result is false if the cluster was not expecting the
+   * node to return.
    */
   boolean clearLost(int number) throws IOException {
     boolean lost = seen(store).isLost(number);

@@ -22,9 +22,12 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * The component that starts the successive incarnations of this node. This class also keeps the node's number and the names of all nodes from one incarnation to the next. The caller that obtains an incarnation is responsible for ending it.
+ * The component that starts the successive incarnations of this node. This class also keeps the
+ * node's number and the names of all nodes from one incarnation to the next. The caller that
+ * obtains an incarnation is responsible for ending it.
  *
- * <p>Threading: {@link #first} and {@link #next} block and must be called by one thread at a time; the other methods are thread-safe.
+ * <p>Threading: {@link #first} and {@link #next} block and must be called by one thread at a time;
+ * the other methods are thread-safe.
  */
 final class NodeIncarnationStarter {
   private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
@@ -47,7 +50,8 @@ final class NodeIncarnationStarter {
   private volatile int number;
 
   /**
-   * Whether this node may rejoin without asking the arbiter. The flag is false from the time that this node loses an arbitration until the arbiter lets it join again.
+   * Whether this node may rejoin without asking the arbiter. The flag is false from the time that
+   * this node loses an arbitration until the arbiter lets it join again.
    */
   private boolean mayReturn = true;
 
@@ -193,7 +197,9 @@ final class NodeIncarnationStarter {
   }
 
   /**
-   * Leaves the cluster cleanly, so that this node is not declared dead. To fence a dead node, the other nodes look up its name by its node number. This node's number may have been reassigned, so they could fence the wrong node.
+   * Leaves the cluster cleanly, so that this node is not declared dead. To fence a dead node, the
+   * other nodes look up its name by its node number. This node's number may have been reassigned,
+   * so they could fence the wrong node.
    */
   private void leaveImmediately(ClusterNode node) {
     try (var _ = ClusterLeaveTimeoutWatchdog.start(node, config.node(), env)) {
@@ -246,7 +252,8 @@ final class NodeIncarnationStarter {
     if (wanted.isPresent() && Math.abs(counts - wanted.get().toMillis()) > counts / 50) {
       LOG.log(
           Level.WARNING,
-          "node {0}: the session timeout is {1} ms instead of the requested {2} ms; the" + " cluster''s setting and ZooKeeper''s limits take precedence",
+          "node {0}: the session timeout is {1} ms instead of the requested {2} ms; the"
+              + " cluster''s setting and ZooKeeper''s limits take precedence",
           config.node(),
           Long.toString(counts),
           Long.toString(wanted.get().toMillis()));

@@ -70,7 +70,8 @@ record NodeNumberReusePolicy(
   }
 
   /**
-   * Returns the best node number to reassign. This method chooses the eligible number whose node has been offline longest.
+   * Returns the best node number to reassign. This method chooses the eligible number whose node
+   * has been offline longest.
    */
   Optional<Integer> longestOffline() {
     return known.names().keySet().stream()
@@ -81,7 +82,8 @@ record NodeNumberReusePolicy(
   }
 
   /**
-   * Returns a summary of why no node number can be reassigned. The summary counts the node numbers for each reason, as in {@code 63 are ..., 1 is ...}.
+   * Returns a summary of why no node number can be reassigned. The summary counts the node numbers
+   * for each reason, as in {@code 63 are ..., 1 is ...}.
    */
   String obstacles() {
     return known.names().keySet().stream()

@@ -73,7 +73,8 @@ public record BlockedOperation(
   }
 
   /**
-   * Returns whether this operation, or any operation that blocks it, has waited for at least the given time. This method also returns true if the duration of a wait is unknown.
+   * Returns whether this operation, or any operation that blocks it, has waited for at least the
+   * given time. This method also returns true if the duration of a wait is unknown.
    */
   public boolean hasLasted(long shortest) {
     return millis.isEmpty()

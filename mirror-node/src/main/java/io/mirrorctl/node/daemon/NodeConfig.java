@@ -184,7 +184,8 @@ public record NodeConfig(
   }
 
   /**
-   * Returns a copy of this configuration with the given startup arrays. The node assembles the startup arrays before it starts serving.
+   * Returns a copy of this configuration with the given startup arrays. The node assembles the
+   * startup arrays before it starts serving.
    */
   public NodeConfig withArrays(NodeRequest.Assemble... wanted) {
     return changed(draft -> draft.arrays = List.of(wanted));
@@ -209,15 +210,14 @@ public record NodeConfig(
   }
 
   /**
-   * Returns a copy that serves iSCSI targets. If the node has a {@linkplain #withSocket control socket}, operators can create and change targets with {@code mirrorctl target}.
+   * Returns a copy that serves iSCSI targets. If the node has a {@linkplain #withSocket control
+   * socket}, operators can create and change targets with {@code mirrorctl target}.
    */
   public NodeConfig withTargets(TargetConfig wanted) {
     return changed(draft -> draft.targets = wanted);
   }
 
-  /**
-   * Returns a copy with the given startup settings, for use in reports.
-   */
+  /** Returns a copy with the given startup settings, for use in reports. */
   public NodeConfig withSettings(Map<String, Object> told) {
     return changed(draft -> draft.settings = told);
   }

@@ -128,9 +128,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("discover")
   record Discover() implements Query<KnownServerAddresses> {}
 
-  /**
-   * Stops an array. The response is sent once the array's disks have been closed.
-   */
+  /** Stops an array. The response is sent once the array's disks have been closed. */
   @JsonTypeName("stop")
   record Stop(String array) implements NodeRequest<Nothing> {
     public Stop {
@@ -211,7 +209,9 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Replaces a member with a new disk. The field {@code disk} names the old member, and the field {@code with} names the new disk. The old member stays in use until the new disk has been rebuilt.
+   * Replaces a member with a new disk. The field {@code disk} names the old member, and the field
+   * {@code with} names the new disk. The old member stays in use until the new disk has been
+   * rebuilt.
    */
   @JsonTypeName("replace")
   record Replace(String array, String disk, String with, boolean force)
@@ -375,7 +375,8 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Controls resync, recovery, check and repair. Speeds are in bytes per second, and a maximum of 0 means no limit.
+   * Controls resync, recovery, check and repair. Speeds are in bytes per second, and a maximum of 0
+   * means no limit.
    */
   @JsonTypeName("sync")
   record Sync(
@@ -451,7 +452,8 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Reports the running configuration as the keys and values of a configuration file. Nodes that run the first release do not support this request.
+   * Reports the running configuration as the keys and values of a configuration file. Nodes that
+   * run the first release do not support this request.
    */
   @JsonTypeName("config")
   record Config() implements Query<Map<String, Object>> {}

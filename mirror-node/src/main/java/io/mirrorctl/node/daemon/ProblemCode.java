@@ -228,7 +228,8 @@ public enum ProblemCode {
       "No action is needed.");
 
   /**
-   * The set of nodes that can observe a problem. If a node can observe a problem itself, it trusts its own observation more than reports from other nodes.
+   * The set of nodes that can observe a problem. If a node can observe a problem itself, it trusts
+   * its own observation more than reports from other nodes.
    */
   public enum Scope {
     /** Only the affected node observes the problem. */

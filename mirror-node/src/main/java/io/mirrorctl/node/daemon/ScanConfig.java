@@ -10,9 +10,12 @@ import java.util.Set;
 
 /**
  * The settings of {@code assemble --scan}: which disks to search and which arrays to look for.
+ *
  * @param disks where to search for members; see {@link MemberDiskScanner}
- * @param arrays the configured arrays, which are assembled when the node starts; if there are none, a scan assembles every complete array
- * @param last the file in which the node records the disks of its arrays so that it can find them again; if empty, the record does not outlive the process
+ * @param arrays the configured arrays, which are assembled when the node starts; if there are none,
+ *     a scan assembles every complete array
+ * @param last the file in which the node records the disks of its arrays so that it can find them
+ *     again; if empty, the record does not outlive the process
  */
 public record ScanConfig(List<String> disks, List<WantedArray> arrays, Optional<Path> last) {
   /** The empty configuration. */

@@ -4,8 +4,11 @@ import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.Optional;
 
 /**
- * The progress of a resync, rebuild or check. Only the node that does the work knows the progress. The percentage and byte counts are therefore 0 if another {@linkplain #node node} does the work.
- * @param action resync, recovery, check, repair or checksums. The constructor also accepts a {@link #description}, which names the node.
+ * The progress of a resync, rebuild or check. Only the node that does the work knows the progress.
+ * The percentage and byte counts are therefore 0 if another {@linkplain #node node} does the work.
+ *
+ * @param action resync, recovery, check, repair or checksums. The constructor also accepts a {@link
+ *     #description}, which names the node.
  * @param percent 0 to 100, with one decimal place
  * @param etaSeconds the estimated remaining time, or -1 if unknown
  * @param mismatchBytes the number of mismatched bytes that a check or repair has found so far

@@ -353,7 +353,9 @@ public final class ClusterTargetStore implements TargetStore {
     }
 
     /**
-     * Prepares for a change to the record. This method reads the record's version if the cached version may be out of date. After this call, the cached version counts as stale until a change succeeds.
+     * Prepares for a change to the record. This method reads the record's version if the cached
+     * version may be out of date. After this call, the cached version counts as stale until a
+     * change succeeds.
      */
     private void prepareChange() throws IOException {
       if (!known) {

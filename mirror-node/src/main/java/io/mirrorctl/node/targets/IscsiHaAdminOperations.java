@@ -40,9 +40,7 @@ public final class IscsiHaAdminOperations {
     this.env = env;
   }
 
-  /**
-   * An operation on a LUN. If the operation cannot be performed, it returns the reason.
-   */
+  /** An operation on a LUN. If the operation cannot be performed, it returns the reason. */
   private interface Move {
     Optional<String> make(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException;
   }
@@ -204,7 +202,8 @@ public final class IscsiHaAdminOperations {
   }
 
   /**
-   * Removes the preference for a head. If that head is still recorded as the LUN's master, whichever head succeeds it becomes the preferred head.
+   * Removes the preference for a head. If that head is still recorded as the LUN's master,
+   * whichever head succeeds it becomes the preferred head.
    */
   static LunMasterAssignment without(LunMasterAssignment roles, int group) {
     return roles.preferred().equals(Optional.of(group))

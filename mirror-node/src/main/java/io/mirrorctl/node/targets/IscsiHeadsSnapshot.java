@@ -170,7 +170,9 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Chooses a new master for a LUN that has none. This method chooses the preferred head if it is eligible, and the first candidate if it is not.
+   * Chooses a new master for a LUN that has none. This method chooses the preferred head if it is
+   * eligible, and the first candidate if it is not.
+   *
    * @param byLink whether the other heads can reach the master only through an interlink
    */
   Optional<Head> successor(LunMasterAssignment roles, UUID array, boolean byLink) {

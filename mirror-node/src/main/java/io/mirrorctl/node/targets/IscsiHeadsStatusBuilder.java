@@ -101,7 +101,8 @@ final class IscsiHeadsStatusBuilder {
   }
 
   /**
-   * Returns a warning that names the heads without an explicit address. A head without an explicit address cannot be advertised to hosts by the other heads.
+   * Returns a warning that names the heads without an explicit address. A head without an explicit
+   * address cannot be advertised to hosts by the other heads.
    */
   private Optional<String> unadvertisedHeads() {
     List<String> nodes = IscsiHeadsSnapshot.of(living().toList()).withoutAddress();

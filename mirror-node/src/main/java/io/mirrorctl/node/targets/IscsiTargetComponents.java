@@ -8,16 +8,16 @@ import java.util.List;
 import java.util.function.Supplier;
 
 /**
- * The components of a head (a node that serves iSCSI targets), in dependency order. The components start in dependency order and stop in the reverse order.
+ * The components of a head (a node that serves iSCSI targets), in dependency order. The components
+ * start in dependency order and stop in the reverse order.
  *
- * <p>Threading: only one thread at a time may start and stop the components; any thread may query their status.
+ * <p>Threading: only one thread at a time may start and stop the components; any thread may query
+ * their status.
  */
 final class IscsiTargetComponents {
   private final ImmutableList<Component> all;
 
-  /**
-   * The number of running components, which are always the first ones in the list.
-   */
+  /** The number of running components, which are always the first ones in the list. */
   private volatile int begun;
 
   /** An action that starts a component. */

@@ -5,7 +5,8 @@ import io.mirrorctl.scsi.protocol.AccessState;
 import java.util.stream.Stream;
 
 /**
- * The ways in which the heads of a cluster can serve a target concurrently. Each LUN has one master head, which initiators prefer. The mode determines what the heads other than the master do.
+ * The ways in which the heads of a cluster can serve a target concurrently. Each LUN has one master
+ * head, which initiators prefer. The mode determines what the heads other than the master do.
  */
 public enum IscsiTargetMultipathMode {
   /**
@@ -18,7 +19,8 @@ public enum IscsiTargetMultipathMode {
   @JsonProperty("active-active-balanced")
   BALANCED("active-active", AccessState.OPTIMIZED),
   /**
-   * The mode in which non-master heads report information about the LUN and let initiators reserve it.
+   * The mode in which non-master heads report information about the LUN and let initiators reserve
+   * it.
    */
   @JsonProperty("active-standby")
   ACTIVE_STANDBY("active-standby", AccessState.STANDBY),

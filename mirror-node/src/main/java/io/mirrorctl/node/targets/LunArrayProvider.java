@@ -38,12 +38,19 @@ public interface LunArrayProvider {
   ArrayProperties find(String array) throws IOException;
 
   /**
-   * Returns a device that represents an array for as long as the array is a LUN. The array need not be running yet, and may stop and start again. When the array is unavailable, the size of the device is 0 and requests fail.
+   * Returns a device that represents an array for as long as the array is a LUN. The array need not
+   * be running yet, and may stop and start again. When the array is unavailable, the size of the
+   * device is 0 and requests fail.
    *
-   * <p>Closing the device detaches the array from the LUN, but does not otherwise affect the array. Once the device is closed, no initiator request is in flight, and none will start.
-   * @param lun the LUN mapping; the array must have been {@linkplain #claim claimed}, unless the LUN is shared with NBD clients
-   * @param ordered whether the array counts as available only if it is coherent (serializes overlapping requests from different nodes)
-   * @param admission called each time the array has started, before the LUN uses it; empty if the array is only inspected
+   * <p>Closing the device detaches the array from the LUN, but does not otherwise affect the array.
+   * Once the device is closed, no initiator request is in flight, and none will start.
+   *
+   * @param lun the LUN mapping; the array must have been {@linkplain #claim claimed}, unless the
+   *     LUN is shared with NBD clients
+   * @param ordered whether the array counts as available only if it is coherent (serializes
+   *     overlapping requests from different nodes)
+   * @param admission called each time the array has started, before the LUN uses it; empty if the
+   *     array is only inspected
    */
   BlockDevice medium(TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission);
 
@@ -92,8 +99,6 @@ public interface LunArrayProvider {
    */
   void keepAtomicWrites(UUID array, boolean keeps, boolean force) throws IOException;
 
-  /**
-   * Lets newly connecting NBD clients write to the array again, which reverses {@link #claim}.
-   */
+  /** Lets newly connecting NBD clients write to the array again, which reverses {@link #claim}. */
   void release(UUID array);
 }

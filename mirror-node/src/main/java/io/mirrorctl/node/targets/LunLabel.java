@@ -56,7 +56,9 @@ public record LunLabel(
   }
 
   /**
-   * Returns the label that remains after the LUN is unmapped. The owner field is set to "nobody", as earlier releases require. The name of the last owner is appended to the target field. Earlier releases ignore the target field of an unmapped label.
+   * Returns the label that remains after the LUN is unmapped. The owner field is set to "nobody",
+   * as earlier releases require. The name of the last owner is appended to the target field.
+   * Earlier releases ignore the target field of an unmapped label.
    */
   LunLabel unmapped() {
     return isUnmapped()
@@ -66,7 +68,8 @@ public record LunLabel(
   }
 
   /**
-   * Returns the LUN's current mapping, or its last mapping if the LUN is unmapped. The result is empty if an earlier release of mirrorctl unmapped the LUN.
+   * Returns the LUN's current mapping, or its last mapping if the LUN is unmapped. The result is
+   * empty if an earlier release of mirrorctl unmapped the LUN.
    */
   Optional<LunLabel> lastMapping() {
     if (!isUnmapped()) {
@@ -86,7 +89,8 @@ public record LunLabel(
   }
 
   /**
-   * Encodes the block sizes and the stale flag as attribute bits. The block sizes and the flag are not part of the label's text, because earlier releases would then reject the label.
+   * Encodes the block sizes and the stale flag as attribute bits. The block sizes and the flag are
+   * not part of the label's text, because earlier releases would then reject the label.
    */
   public int attributes() {
     int sizes =

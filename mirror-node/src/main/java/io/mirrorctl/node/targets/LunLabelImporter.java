@@ -48,7 +48,9 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns whether a crash interrupted an earlier {@code target map} command. An interrupted {@code target map} command leaves the LUN record behind, whereas unmapping the LUN removes the record.
+   * Returns whether a crash interrupted an earlier {@code target map} command. An interrupted
+   * {@code target map} command leaves the LUN record behind, whereas unmapping the LUN removes the
+   * record.
    */
   private boolean isInterruptedMap() throws IOException {
     return label.filter(card -> !card.isUnmapped()).isPresent()
@@ -100,7 +102,8 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns whether this node or its cluster wrote the label. Node names are not unique, so a standalone node also requires the label's target name to match.
+   * Returns whether this node or its cluster wrote the label. Node names are not unique, so a
+   * standalone node also requires the label's target name to match.
    */
   private boolean isOurs(LunLabel last) {
     return last.owner().equals(owner)
@@ -121,7 +124,8 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns the LUN number that the new LUN must keep, if any. The number comes from the LUN label on the disks, and applies only if that label names the requested target.
+   * Returns the LUN number that the new LUN must keep, if any. The number comes from the LUN label
+   * on the disks, and applies only if that label names the requested target.
    */
   OptionalInt number() {
     Optional<LunLabel> binding =
@@ -135,7 +139,8 @@ final class LunLabelImporter {
   }
 
   /**
-   * Returns the block sizes that are recorded in the label. A copy of an array keeps the original's block sizes, because the data depends on them.
+   * Returns the block sizes that are recorded in the label. A copy of an array keeps the original's
+   * block sizes, because the data depends on them.
    */
   Optional<LunLabel.Blocks> blocks() {
     return label.flatMap(LunLabel::blocks);

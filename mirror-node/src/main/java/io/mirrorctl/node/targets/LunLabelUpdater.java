@@ -9,7 +9,10 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The component that keeps a LUN's on-disk label consistent with the LUN's record. This class also stops the LUN from using an array if the array's label names another node as the owner. Using another node's array would be unsafe, because this node does not know the reservations that initiators made there.
+ * The component that keeps a LUN's on-disk label consistent with the LUN's record. This class also
+ * stops the LUN from using an array if the array's label names another node as the owner. Using
+ * another node's array would be unsafe, because this node does not know the reservations that
+ * initiators made there.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -131,7 +134,8 @@ final class LunLabelUpdater {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "{0}: the LUN label on the disks is unusable, so this node uses its locally" + " stored LUN settings: {1}",
+          "{0}: the LUN label on the disks is unusable, so this node uses its locally"
+              + " stored LUN settings: {1}",
           lun.array(),
           e.getMessage());
       return true;
@@ -181,7 +185,8 @@ final class LunLabelUpdater {
       if (!onDisks.get().equals(own)) {
         LOG.log(
             Level.WARNING,
-            "{0}: using the SCSI reservations stored on the disks, which are newer than" + " those stored on this node",
+            "{0}: using the SCSI reservations stored on the disks, which are newer than"
+                + " those stored on this node",
             lun.array());
         newer.take(onDisks.get());
       }

@@ -27,7 +27,8 @@ final class LunMasterElection {
   private static final System.Logger LOG = System.getLogger(LunMasterElection.class.getName());
 
   /**
-   * How long a head waits after it becomes available again before it takes a LUN back. A head takes a LUN back only from a less suitable master.
+   * How long a head waits after it becomes available again before it takes a LUN back. A head takes
+   * a LUN back only from a less suitable master.
    */
   static final Duration FAILBACK_DELAY = Duration.ofSeconds(30);
 
@@ -76,7 +77,9 @@ final class LunMasterElection {
   }
 
   /**
-   * Suppresses failback to this head for all LUNs that currently have another master. Failback is allowed again after this head's next outage. This method waits for any attempt to become a master that is in progress.
+   * Suppresses failback to this head for all LUNs that currently have another master. Failback is
+   * allowed again after this head's next outage. This method waits for any attempt to become a
+   * master that is in progress.
    */
   void abstain() {
     elections.values().forEach(LunElection::abstain);
@@ -92,7 +95,8 @@ final class LunMasterElection {
     record Unavailable() implements Candidacy {}
 
     /**
-     * The state of a head that is unavailable and will not take the LUN back when it returns. The state changes to {@link Settled} when the head becomes available.
+     * The state of a head that is unavailable and will not take the LUN back when it returns. The
+     * state changes to {@link Settled} when the head becomes available.
      */
     record Abstained() implements Candidacy {}
 
@@ -103,7 +107,10 @@ final class LunMasterElection {
     record Returning(long availableSince) implements Candidacy {}
 
     /**
-     * The state in which this head does not attempt a failback. Either failback was suppressed, or this head has already served as the master since becoming available. If another head is the master, this head assumes that the other head was chosen on purpose. This head reconsiders a failback when it becomes the LUN's preferred head.
+     * The state in which this head does not attempt a failback. Either failback was suppressed, or
+     * this head has already served as the master since becoming available. If another head is the
+     * master, this head assumes that the other head was chosen on purpose. This head reconsiders a
+     * failback when it becomes the LUN's preferred head.
      */
     record Settled(long availableSince) implements Candidacy {}
   }
@@ -126,7 +133,8 @@ final class LunMasterElection {
     private Leadership leadership = new Leadership.Led();
 
     /**
-     * Whether this head was the LUN's preferred head at the last check. If the preferred head has changed since the last check, the operator may have chosen a new one.
+     * Whether this head was the LUN's preferred head at the last check. If the preferred head has
+     * changed since the last check, the operator may have chosen a new one.
      */
     private boolean preferred;
 
@@ -146,9 +154,7 @@ final class LunMasterElection {
           };
     }
 
-    /**
-     * Returns the next failback state of this head while it is eligible to be the master.
-     */
+    /** Returns the next failback state of this head while it is eligible to be the master. */
     private Candidacy whileAvailable(long time, boolean isMaster, boolean newlyPreferred) {
       long since =
           switch (candidacy) {

@@ -64,7 +64,10 @@ public final class MultiHeadTargetService implements Closeable {
   private final InterlinkForwardingService link;
 
   /**
-   * The components of this head, which stop in reverse order. When this head stops, it first hands the master role for its LUNs over to other heads. The portals close after the LUNs have been handed over. Finally, the stopping head notifies the other heads that it no longer has any arrays.
+   * The components of this head, which stop in reverse order. When this head stops, it first hands
+   * the master role for its LUNs over to other heads. The portals close after the LUNs have been
+   * handed over. Finally, the stopping head notifies the other heads that it no longer has any
+   * arrays.
    */
   private final IscsiTargetComponents components;
 
@@ -224,7 +227,8 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /**
-   * Returns the initiators that depend on this head to reach a LUN's array, although they are logged in to other heads.
+   * Returns the initiators that depend on this head to reach a LUN's array, although they are
+   * logged in to other heads.
    */
   List<String> dependents(TargetRecord target, UUID array) {
     boolean isAlone =
@@ -349,7 +353,8 @@ public final class MultiHeadTargetService implements Closeable {
   // Heads
 
   /**
-   * Reads the entries that all heads have published so far. Does nothing if this head has lost its lease.
+   * Reads the entries that all heads have published so far. Does nothing if this head has lost its
+   * lease.
    */
   void catchUp() throws IOException {
     if (gates.hasLease()) {
@@ -472,7 +477,8 @@ public final class MultiHeadTargetService implements Closeable {
     } catch (IOException e) {
       LOG.log(
           Level.INFO,
-          "cannot unregister node {0} as an iSCSI head; it stays registered until it" + " leaves the cluster: {1}",
+          "cannot unregister node {0} as an iSCSI head; it stays registered until it"
+              + " leaves the cluster: {1}",
           node,
           e.getMessage());
     } finally {

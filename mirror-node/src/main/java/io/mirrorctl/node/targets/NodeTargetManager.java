@@ -47,7 +47,10 @@ public final class NodeTargetManager implements Closeable {
   private final Set<UUID> claimed = new HashSet<>();
 
   /**
-   * A listener for initiator events that operators should know about. Each event has an initiator name and a message. The message is worded to follow the initiator's name in a sentence. When many events are summarized in one report, a count such as "8 more" takes the place of the initiator's name.
+   * A listener for initiator events that operators should know about. Each event has an initiator
+   * name and a message. The message is worded to follow the initiator's name in a sentence. When
+   * many events are summarized in one report, a count such as "8 more" takes the place of the
+   * initiator's name.
    *
    * <p>Threading: called on any thread, and must not block.
    */
@@ -316,7 +319,8 @@ public final class NodeTargetManager implements Closeable {
   }
 
   /**
-   * Makes an array read-only for this node's NBD clients if any node exports the array as a LUN. For a target that only this node serves, each logical unit makes its own array read-only.
+   * Makes an array read-only for this node's NBD clients if any node exports the array as a LUN.
+   * For a target that only this node serves, each logical unit makes its own array read-only.
    */
   private void claim() {
     var luns = new HashSet<UUID>();
@@ -337,7 +341,9 @@ public final class NodeTargetManager implements Closeable {
       if (!writers.isEmpty()) {
         LOG.log(
             Level.WARNING,
-            "array {0} is a LUN, but NBD clients of this node still write to it and ignore" + " SCSI reservations. The LUN may be unavailable until you disconnect these" + " clients: {1}",
+            "array {0} is a LUN, but NBD clients of this node still write to it and ignore"
+                + " SCSI reservations. The LUN may be unavailable until you disconnect these"
+                + " clients: {1}",
             MdUuid.format(array),
             String.join(", ", writers));
       }

@@ -18,7 +18,10 @@ import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
- * The LUN numbers that a target released when arrays were unmapped. A host that was connected when an array was unmapped may still have that LUN open as a disk. If another array reused the LUN number, a host that still had the LUN open would write to the wrong array.
+ * The LUN numbers that a target released when arrays were unmapped. A host that was connected when
+ * an array was unmapped may still have that LUN open as a disk. If another array reused the LUN
+ * number, a host that still had the LUN open would write to the wrong array.
+ *
  * @param former the released numbers, oldest first; each number appears once
  */
 record ReleasedLunNumbers(ImmutableList<Former> former) {
@@ -45,7 +48,11 @@ record ReleasedLunNumbers(ImmutableList<Former> former) {
   }
 
   /**
-   * Chooses a LUN number for an array. The first choice is the array's previous number, and the second is a number that was never used. The last choice is the number that was released longest ago. A released number is skipped if a connected initiator may still have it open. Returns empty if no number qualifies.
+   * Chooses a LUN number for an array. The first choice is the array's previous number, and the
+   * second is a number that was never used. The last choice is the number that was released longest
+   * ago. A released number is skipped if a connected initiator may still have it open. Returns
+   * empty if no number qualifies.
+   *
    * @param taken the numbers of the current LUNs
    * @param connected the connected initiators
    */

@@ -86,7 +86,8 @@ final class ServedTargets {
   }
 
   /**
-   * Loads the stored targets. If loading fails, the next call loads the targets that are still missing.
+   * Loads the stored targets. If loading fails, the next call loads the targets that are still
+   * missing.
    */
   void load() throws IOException {
     if (!loaded) {
@@ -106,7 +107,9 @@ final class ServedTargets {
   }
 
   /**
-   * Updates this set so that it serves exactly the given targets. A set holds either multi-head targets, which have an {@link IscsiTargetMultipathMode}, or targets without a mode. This method ignores targets whose kind does not match the set.
+   * Updates this set so that it serves exactly the given targets. A set holds either multi-head
+   * targets, which have an {@link IscsiTargetMultipathMode}, or targets without a mode. This method
+   * ignores targets whose kind does not match the set.
    */
   void follow(List<TargetRecord> records) throws IOException {
     Map<String, TargetRecord> wanted = new LinkedHashMap<>();

@@ -37,7 +37,8 @@ final class TargetChangeLock implements Closeable {
   private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
 
   /**
-   * How long a target change waits for another change on this node to finish. The timeout for waiting on another node's change has the same length.
+   * How long a target change waits for another change on this node to finish. The timeout for
+   * waiting on another node's change has the same length.
    */
   private static final Duration LOCAL_LOCK_TIMEOUT = Duration.ofSeconds(60);
 
@@ -56,7 +57,8 @@ final class TargetChangeLock implements Closeable {
   private final ReentrantLock knownLockGuard = new ReentrantLock();
 
   /**
-   * Whether another head has asked this head to apply a change. The flag is cleared when a local thread starts to apply the change.
+   * Whether another head has asked this head to apply a change. The flag is cleared when a local
+   * thread starts to apply the change.
    */
   private final AtomicBoolean releaseRequested = new AtomicBoolean();
 
@@ -109,7 +111,8 @@ final class TargetChangeLock implements Closeable {
     try {
       if (!changing.tryLock(LOCAL_LOCK_TIMEOUT.toSeconds(), TimeUnit.SECONDS)) {
         throw new IOException(
-            "an earlier change to the iSCSI targets is still in progress on this node;" + " mirrorctl nodes shows which node it is waiting for");
+            "an earlier change to the iSCSI targets is still in progress on this node;"
+                + " mirrorctl nodes shows which node it is waiting for");
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -136,7 +139,9 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Converts the lock to the given mode and waits for the grant. If this method fails, the lock is not left in the requested mode, even if the grant arrives late.
+   * Converts the lock to the given mode and waits for the grant. If this method fails, the lock is
+   * not left in the requested mode, even if the grant arrives late.
+   *
    * @param before the mode in which the lock is currently held
    */
   static void take(Lock lock, LockMode mode, LockMode before, String what) throws IOException {
@@ -233,13 +238,15 @@ final class TargetChangeLock implements Closeable {
         RuntimeException
             // This is a bug. Without a retry, the heads that wait for this head would wait forever.
             e) {
-      LOG.log(Level.ERROR, "a change to the iSCSI targets has not taken effect on this node yet", e);
+      LOG.log(
+          Level.ERROR, "a change to the iSCSI targets has not taken effect on this node yet", e);
       return false;
     }
   }
 
   /**
-   * Stops applying the changes of other heads. After this call, any other head that changes a target has to wait until this lock is closed.
+   * Stops applying the changes of other heads. After this call, any other head that changes a
+   * target has to wait until this lock is closed.
    */
   void end() {
     closed = true;

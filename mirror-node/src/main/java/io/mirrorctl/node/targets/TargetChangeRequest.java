@@ -47,9 +47,7 @@ public sealed interface TargetChangeRequest {
       target = IscsiName.of(target);
     }
 
-    /**
-     * Creates a request for a failover target, which is served by one node at a time.
-     */
+    /** Creates a request for a failover target, which is served by one node at a time. */
     public Create(String target) {
       this(target, Optional.empty());
     }

@@ -18,9 +18,12 @@ import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.stream.Stream;
 
 /**
- * The component that applies the targets from a node's configuration file. LUNs and initiators that are missing from the file are removed. LUNs that already match the file keep their reservations.
+ * The component that applies the targets from a node's configuration file. LUNs and initiators that
+ * are missing from the file are removed. LUNs that already match the file keep their reservations.
  *
- * <p>The file is applied only when the node starts. After startup, the stored targets take precedence over the configuration file. A failover therefore does not change the targets, even if the new node has a different configuration file.
+ * <p>The file is applied only when the node starts. After startup, the stored targets take
+ * precedence over the configuration file. A failover therefore does not change the targets, even if
+ * the new node has a different configuration file.
  *
  * <p>Threading: any thread.
  */
@@ -55,7 +58,10 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Finds the configured targets that {@link #applyOnce} must skip. A target is skipped if this node and another head configure it differently. However, a target is not skipped if its configuration entry has been edited since this node's previous start. If conflicting entries were applied, the boot order of the nodes would decide which configuration file takes effect.
+   * Finds the configured targets that {@link #applyOnce} must skip. A target is skipped if this
+   * node and another head configure it differently. However, a target is not skipped if its
+   * configuration entry has been edited since this node's previous start. If conflicting entries
+   * were applied, the boot order of the nodes would decide which configuration file takes effect.
    */
   public synchronized void compareWithOtherHeads(ClusterTargetStore shared) throws IOException {
     if (!wanted.isEmpty()) {
@@ -86,7 +92,8 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Keeps the targets unchanged, because another head has been serving them. Logs a warning for each target that differs from the configuration file.
+   * Keeps the targets unchanged, because another head has been serving them. Logs a warning for
+   * each target that differs from the configuration file.
    */
   public synchronized void adoptRunning() {
     started = true;
@@ -286,7 +293,10 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Returns the command that maps the array at its previous LUN number. An array without a previous number is numbered by its position in the configured list. Numbering by list position does not depend on the order in which the arrays start. A node that has lost its state must assign the same LUN numbers as before.
+   * Returns the command that maps the array at its previous LUN number. An array without a previous
+   * number is numbered by its position in the configured list. Numbering by list position does not
+   * depend on the order in which the arrays start. A node that has lost its state must assign the
+   * same LUN numbers as before.
    */
   private TargetChangeRequest.Map numbered(
       WantedTarget one, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)
@@ -314,9 +324,7 @@ public final class TargetConfigApplier {
     return number > TargetRecord.HIGHEST_LUN ? map : map.at(number);
   }
 
-  /**
-   * Maps the pending LUNs of a previously missing array, which may now be running.
-   */
+  /** Maps the pending LUNs of a previously missing array, which may now be running. */
   public synchronized void arrived(String array) throws IOException {
     for (WantedTarget one : wanted) {
       for (TargetChangeRequest.Map map : one.luns()) {

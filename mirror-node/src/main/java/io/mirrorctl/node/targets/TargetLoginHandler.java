@@ -168,7 +168,10 @@ final class TargetLoginHandler implements IscsiTargetLookup {
   }
 
   /**
-   * A rate-limited reporter for one kind of incident, such as refused logins. Each initiator is named at most once a minute, and only a limited number of initiators are named. Once the limit on named initiators is reached, other initiators' incidents are only counted. The number of suppressed incidents is reported within a minute.
+   * A rate-limited reporter for one kind of incident, such as refused logins. Each initiator is
+   * named at most once a minute, and only a limited number of initiators are named. Once the limit
+   * on named initiators is reached, other initiators' incidents are only counted. The number of
+   * suppressed incidents is reported within a minute.
    *
    * <p>Threading: may be used from any thread.
    */

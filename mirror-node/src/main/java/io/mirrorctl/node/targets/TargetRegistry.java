@@ -37,12 +37,15 @@ public final class TargetRegistry {
   private volatile @Nullable MultiHeadTargetService joint;
 
   /**
-   * Whether this node has ever served the multi-head targets as a head. A former head becomes a head again when it rejoins the cluster.
+   * Whether this node has ever served the multi-head targets as a head. A former head becomes a
+   * head again when it rejoins the cluster.
    */
   private volatile boolean isHead;
 
   /**
-   * A check that returns whether this node's lease is valid. The check uses the lease that the node held when it last served targets. The registry keeps the lease check after the targets are closed, because sessions and logins can outlive the targets.
+   * A check that returns whether this node's lease is valid. The check uses the lease that the node
+   * held when it last served targets. The registry keeps the lease check after the targets are
+   * closed, because sessions and logins can outlive the targets.
    */
   private volatile BooleanSupplier hasLease = () -> true;
 
@@ -113,9 +116,7 @@ public final class TargetRegistry {
     head = now;
   }
 
-  /**
-   * Sets the cluster's targets, and a supplier of the heads that serve the multi-head targets.
-   */
+  /** Sets the cluster's targets, and a supplier of the heads that serve the multi-head targets. */
   void setClusterTargets(List<TargetRecord> now, Supplier<IscsiHeadsSnapshot> by) {
     records = List.copyOf(now);
     heads = by;
@@ -140,7 +141,9 @@ public final class TargetRegistry {
   }
 
   /**
-   * Returns whether this node's lease is valid. A valid lease guarantees that no other node has changed this node's targets. The guarantee covers the targets that this node serves now or served most recently.
+   * Returns whether this node's lease is valid. A valid lease guarantees that no other node has
+   * changed this node's targets. The guarantee covers the targets that this node serves now or
+   * served most recently.
    */
   boolean hasLease() {
     return hasLease.getAsBoolean() && served().allMatch(ServedTargets::mayAnswer);
@@ -345,7 +348,8 @@ public final class TargetRegistry {
   }
 
   /**
-   * Returns the heads that serve multi-head targets and do not advertise their own address. iSCSI discovery through another node does not reveal the paths through these heads.
+   * Returns the heads that serve multi-head targets and do not advertise their own address. iSCSI
+   * discovery through another node does not reveal the paths through these heads.
    */
   public List<String> headsWithoutAddress() {
     return heads().withoutAddress();

@@ -44,7 +44,10 @@ interface TargetStore extends Closeable {
   LunRecordStore lun(UUID array);
 
   /**
-   * Returns the sequence number of the last LUN label that this node used for the array. A node uses a label when it writes the label to the array's disks or adopts it from them. Labels with lower sequence numbers are obsolete, even after the array has been unmapped. Returns 0 if LUN records are not stored in LUN labels.
+   * Returns the sequence number of the last LUN label that this node used for the array. A node
+   * uses a label when it writes the label to the array's disks or adopts it from them. Labels with
+   * lower sequence numbers are obsolete, even after the array has been unmapped. Returns 0 if LUN
+   * records are not stored in LUN labels.
    */
   default long lastCard(UUID array) throws IOException {
     return 0;

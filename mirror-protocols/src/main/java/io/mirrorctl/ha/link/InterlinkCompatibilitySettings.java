@@ -11,7 +11,9 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * The settings that must be the same on both heads. Two heads do not connect if any of these settings differ.
+ * The settings that must be the same on both heads. Two heads do not connect if any of these
+ * settings differ.
+ *
  * @param ensemble the cluster to which both heads belong
  * @param targets the names of the targets that both heads serve
  * @param mode the mode in which the two heads serve a unit

@@ -34,7 +34,8 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
     LOADED,
     TEXT,
     /**
-     * A payload that consists of a {@link Region} followed by at least one byte of that region's data.
+     * A payload that consists of a {@link Region} followed by at least one byte of that region's
+     * data.
      */
     PIECE;
 

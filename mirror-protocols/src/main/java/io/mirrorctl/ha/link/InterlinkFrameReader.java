@@ -13,15 +13,20 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The thread that reads frames from an interlink. The reader thread also submits the incoming commands in groups, so that no other thread has to be woken. The reader does not wait for the commands to complete, because waiting increased the number of system calls in measurements.
+ * The thread that reads frames from an interlink. The reader thread also submits the incoming
+ * commands in groups, so that no other thread has to be woken. The reader does not wait for the
+ * commands to complete, because waiting increased the number of system calls in measurements.
  *
- * <p>A disk may block the reader thread while it submits commands. If the reader is blocked, {@link #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
+ * <p>A disk may block the reader thread while it submits commands. If the reader is blocked, {@link
+ * #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
  *
- * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link #replaceIfBlocked}.
+ * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link
+ * #replaceIfBlocked}.
  */
 final class InterlinkFrameReader {
   /**
-   * The source of frames. All methods except {@link #failed} are called only by the current reader thread.
+   * The source of frames. All methods except {@link #failed} are called only by the current reader
+   * thread.
    */
   interface Source {
     /**
@@ -33,9 +38,7 @@ final class InterlinkFrameReader {
     /** Returns whether there is nothing more to read. */
     boolean hasEnded();
 
-    /**
-     * Reports a read failure. After a failure, the source of the frames must shut down.
-     */
+    /** Reports a read failure. After a failure, the source of the frames must shut down. */
     void failed(Throwable cause);
 
     /** Reports that reading has stopped. Called once. */
@@ -53,7 +56,8 @@ final class InterlinkFrameReader {
   private List<Consumer<Batch>> starts = new ArrayList<>();
 
   /**
-   * The commands that the reader thread is currently submitting. This reference is cleared when another thread takes over reading.
+   * The commands that the reader thread is currently submitting. This reference is cleared when
+   * another thread takes over reading.
    */
   private final AtomicReference<@Nullable List<Consumer<Batch>>> submitting =
       new AtomicReference<>();
@@ -125,7 +129,9 @@ final class InterlinkFrameReader {
   }
 
   /**
-   * Submits a group of commands. This method never throws an exception, because another thread may have taken over as the reader. Only the current reader thread may report that reading has stopped.
+   * Submits a group of commands. This method never throws an exception, because another thread may
+   * have taken over as the reader. Only the current reader thread may report that reading has
+   * stopped.
    */
   private void submit(List<Consumer<Batch>> together) {
     try {

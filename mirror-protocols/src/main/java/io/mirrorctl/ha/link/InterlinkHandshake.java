@@ -76,7 +76,8 @@ final class InterlinkHandshake {
   }
 
   /**
-   * Reads the other head's reply before the connection is closed. If the connection were closed first, the other head might not learn why it was refused.
+   * Reads the other head's reply before the connection is closed. If the connection were closed
+   * first, the other head might not learn why it was refused.
    */
   private void drainReply() {
     try {
@@ -162,14 +163,19 @@ final class InterlinkHandshake {
   }
 
   /**
-   * The first message that a head sends. The message consists of {@code name=value} lines, starting with the protocol version.
+   * The first message that a head sends. The message consists of {@code name=value} lines, starting
+   * with the protocol version.
+   *
    * @param fields the fields in the order of the lines
    */
   record Hello(ImmutableMap<String, String> fields) {
     private static final String VERSION_FIELD = "interlink";
 
     /**
-     * The version of the interlink protocol, which is independent of the release. Heads with different protocol versions do not connect. To add a feature without changing the version, announce the feature in a field that earlier releases fill with zeroes. For example, the READY message announces a feature in a field that used to be zero.
+     * The version of the interlink protocol, which is independent of the release. Heads with
+     * different protocol versions do not connect. To add a feature without changing the version,
+     * announce the feature in a field that earlier releases fill with zeroes. For example, the
+     * READY message announces a feature in a field that used to be zero.
      */
     private static final String VERSION = "2";
 
@@ -218,7 +224,9 @@ final class InterlinkHandshake {
 
     /**
      * Compares a received hello message with the expected message (this object).
-     * @return the first difference; the expected message's fields are checked before the received message's fields
+     *
+     * @return the first difference; the expected message's fields are checked before the received
+     *     message's fields
      */
     Optional<Difference> firstDifference(Hello came) {
       return Sets.union(fields.keySet(), came.fields.keySet()).stream()

@@ -1,15 +1,14 @@
 package io.mirrorctl.ha.link;
 
-/**
- * The outcome of a request to an {@link InterlinkSession}.
- */
+/** The outcome of a request to an {@link InterlinkSession}. */
 public enum InterlinkRequestResult {
   /**
    * The transfer is in flight, and its {@link InterlinkSession.Completion} is called when it ends.
    */
   WAIT,
   /**
-   * The request succeeded. For a message, success means only that the message is queued. Only a response proves that a message has arrived.
+   * The request succeeded. For a message, success means only that the message is queued. Only a
+   * response proves that a message has arrived.
    */
   SUCCESS,
   /**

@@ -30,7 +30,9 @@ final class InterlinkSendQueue
   private static final int MAX_MESSAGES = 1024;
 
   /**
-   * The maximum number of queued messages, including replies. Replies may fill the queue beyond {@link #MAX_MESSAGES}. A well-behaved head never has enough outstanding replies to reach this limit.
+   * The maximum number of queued messages, including replies. Replies may fill the queue beyond
+   * {@link #MAX_MESSAGES}. A well-behaved head never has enough outstanding replies to reach this
+   * limit.
    */
   private static final int MAX_MESSAGES_WITH_REPLIES = 4 * MAX_MESSAGES;
 
@@ -53,7 +55,8 @@ final class InterlinkSendQueue
   private static final int WRITE_THRESHOLD_BYTES = 96 << 10;
 
   /**
-   * The maximum size of a write to the transport. If the transport cannot accept a write immediately, a thread has to block on that write.
+   * The maximum size of a write to the transport. If the transport cannot accept a write
+   * immediately, a thread has to block on that write.
    */
   static final int WRITE_BYTES =
       WRITE_THRESHOLD_BYTES + InterlinkFrameHeader.MAX_BYTES + ONE_MESSAGE;

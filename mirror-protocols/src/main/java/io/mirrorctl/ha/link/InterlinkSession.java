@@ -190,7 +190,9 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Copies the remaining bytes of {@code data} into a remote buffer that the other head has made available.
+   * Copies the remaining bytes of {@code data} into a remote buffer that the other head has made
+   * available.
+   *
    * @param data belongs to the link until the completion is called
    * @return WAIT, or the reason why the data is not sent
    */
@@ -304,7 +306,10 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Returns an upper bound on the time since the other head {@link #lastReceivedPing received} the given ping. The bound also limits the age of anything that the other head did after receiving the ping.
+   * Returns an upper bound on the time since the other head {@link #lastReceivedPing received} the
+   * given ping. The bound also limits the age of anything that the other head did after receiving
+   * the ping.
+   *
    * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */
   public long nanosSince(long ping) {
@@ -502,7 +507,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Copies a piece to its destination. Returns false if access to the destination buffer has been withdrawn.
+   * Copies a piece to its destination. Returns false if access to the destination buffer has been
+   * withdrawn.
    */
   private boolean put(ByteBuffer piece) throws ProtocolViolation {
     Region to = Region.read(piece);

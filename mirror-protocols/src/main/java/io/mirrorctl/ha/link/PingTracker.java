@@ -6,7 +6,8 @@ import io.mirrorctl.net.ProtocolViolation;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The send times of this head's pings. The send times show whether the other head is responsive. They also give an upper bound on the age of a message from the other head.
+ * The send times of this head's pings. The send times show whether the other head is responsive.
+ * They also give an upper bound on the age of a message from the other head.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -74,7 +75,9 @@ final class PingTracker {
   }
 
   /**
-   * Returns an upper bound on the time since the other head received the given ping. The bound also applies to anything that the other head did after receiving the ping.
+   * Returns an upper bound on the time since the other head received the given ping. The bound also
+   * applies to anything that the other head did after receiving the ping.
+   *
    * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */
   synchronized long nanosSince(long number, DualClockTimestamp now) {

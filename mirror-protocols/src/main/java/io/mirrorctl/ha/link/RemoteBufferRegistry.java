@@ -63,7 +63,8 @@ final class RemoteBufferRegistry {
   }
 
   /**
-   * Copies a region of a buffer that this head has lent to the other head, and appends the data to {@code into}. The result and the exceptions are the same as for {@link #write}.
+   * Copies a region of a buffer that this head has lent to the other head, and appends the data to
+   * {@code into}. The result and the exceptions are the same as for {@link #write}.
    */
   boolean read(Region from, ByteBuffer into) throws ProtocolViolation {
     return slot(from).copy(from, Access.READ, into);

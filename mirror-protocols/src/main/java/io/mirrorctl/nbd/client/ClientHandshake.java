@@ -144,7 +144,8 @@ final class ClientHandshake {
   }
 
   /**
-   * Asks the server whether the export would survive a restart, and disconnects. If the export would be lost in a restart, returns the reason.
+   * Asks the server whether the export would survive a restart, and disconnects. If the export
+   * would be lost in a restart, returns the reason.
    */
   Optional<String> checkPath() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
@@ -202,7 +203,8 @@ final class ClientHandshake {
    */
   void cut(NodeIdentity node, LostSession lost) throws IOException {
     if (!identify(node).equals(Optional.of(lost.storage()))) {
-      throw new DeviceException(IoFailure.OTHER, "the previous session was with a different server");
+      throw new DeviceException(
+          IoFailure.OTHER, "the previous session was with a different server");
     }
     Reply reply =
         server.ask(
@@ -215,7 +217,8 @@ final class ClientHandshake {
   }
 
   /**
-   * Identifies this client to the server as one that wants exclusive access to the disk. Only mirrorctl disk servers support this handshake option.
+   * Identifies this client to the server as one that wants exclusive access to the disk. Only
+   * mirrorctl disk servers support this handshake option.
    */
   private void claim(DiskClientIdentity.Single self) throws IOException {
     int writes = self.writes() ? (self.returns() ? 2 : 1) : 0;

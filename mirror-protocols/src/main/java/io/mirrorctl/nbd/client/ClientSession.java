@@ -283,7 +283,8 @@ final class ClientSession {
   }
 
   /**
-   * Returns the ID by which other nodes can refer to this session after it is lost. Returns empty if the server cannot identify sessions.
+   * Returns the ID by which other nodes can refer to this session after it is lost. Returns empty
+   * if the server cannot identify sessions.
    */
   Optional<LostSession> asLost() {
     return id.filter(_ -> export.toleratesResets())

@@ -37,7 +37,11 @@ final class DiskIdentityCheck {
   }
 
   /**
-   * Checks the disk's identity over a read-only connection. Connecting as a writer or as a node would leave state on the disk server, which could lock out the disk's rightful users. This method does nothing if the server keeps no state about its clients; {@link #check} then verifies the disk later.
+   * Checks the disk's identity over a read-only connection. Connecting as a writer or as a node
+   * would leave state on the disk server, which could lock out the disk's rightful users. This
+   * method does nothing if the server keeps no state about its clients; {@link #check} then
+   * verifies the disk later.
+   *
    * @throws IOException if a different disk is being served, or its identity cannot be determined
    */
   void probe(Deadline deadline) throws IOException {

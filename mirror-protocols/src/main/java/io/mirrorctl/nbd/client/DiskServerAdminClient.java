@@ -111,7 +111,10 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   }
 
   /**
-   * Returns whether the server may be reachable again. A restarted server may already be up while the client is still waiting to reconnect. This method also returns true if the server's host name cannot be resolved. A name lookup may fail merely because a container is restarting, and Java caches the failure for 10 s.
+   * Returns whether the server may be reachable again. A restarted server may already be up while
+   * the client is still waiting to reconnect. This method also returns true if the server's host
+   * name cannot be resolved. A name lookup may fail merely because a container is restarting, and
+   * Java caches the failure for 10 s.
    */
   private boolean mayBeReachable() {
     try {

@@ -30,7 +30,9 @@ final class DiskServerShutdownPoller {
   private final FutureTask<Void> task = new FutureTask<>(this::run, null);
 
   /**
-   * The link's reconnect count at the time when the server last rejected shutdown polling as unsupported. The poller tries again after each reconnect, because the server may have been upgraded.
+   * The link's reconnect count at the time when the server last rejected shutdown polling as
+   * unsupported. The poller tries again after each reconnect, because the server may have been
+   * upgraded.
    */
   private long unsupportedAt = -1;
 

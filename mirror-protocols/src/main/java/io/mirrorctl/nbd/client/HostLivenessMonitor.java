@@ -3,7 +3,9 @@ package io.mirrorctl.nbd.client;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A monitor that detects whether a server's host is still alive while a reply is outstanding. The monitor relies only on TCP acknowledgements from the host's kernel. A slow or stalled server process therefore never makes its host look dead.
+ * A monitor that detects whether a server's host is still alive while a reply is outstanding. The
+ * monitor relies only on TCP acknowledgements from the host's kernel. A slow or stalled server
+ * process therefore never makes its host look dead.
  *
  * <p>Threading: confined to the thread that reads from the server.
  */

@@ -11,7 +11,10 @@ import java.util.concurrent.TimeUnit;
  */
 final class InDoubtWrites {
   /**
-   * The settling time for requests that were in flight when a connection broke. The settling time starts when the server responds again. After the settling time, the client assumes that the server has executed or dropped the requests. A stalled server reads the old requests as soon as the stall ends.
+   * The settling time for requests that were in flight when a connection broke. The settling time
+   * starts when the server responds again. After the settling time, the client assumes that the
+   * server has executed or dropped the requests. A stalled server reads the old requests as soon as
+   * the stall ends.
    */
   private static final long SETTLE_NANOS = TimeUnit.SECONDS.toNanos(10);
 

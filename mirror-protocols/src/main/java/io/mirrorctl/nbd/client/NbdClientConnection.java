@@ -42,7 +42,8 @@ final class NbdClientConnection implements ReplyReader.Requests {
   private static final int RECEIVE_BYTES = 256 << 10;
 
   /**
-   * The maximum number of consecutive sends that a caller's thread performs when it submits a request. The reader thread sends any remaining data.
+   * The maximum number of consecutive sends that a caller's thread performs when it submits a
+   * request. The reader thread sends any remaining data.
    */
   private static final int CALLER_ROUNDS = 16;
 
@@ -223,7 +224,8 @@ final class NbdClientConnection implements ReplyReader.Requests {
   }
 
   /**
-   * Returns how much of the request timeout was left when the connection ended. The value applies only if the server's host was unresponsive when the connection ended.
+   * Returns how much of the request timeout was left when the connection ended. The value applies
+   * only if the server's host was unresponsive when the connection ended.
    */
   Duration timeLeft() {
     return timeLeft;

@@ -64,7 +64,8 @@ public final class NbdDevice
   private static final long MAX_STATUS_BYTES = 1 << 30;
 
   /**
-   * The largest allocation unit of qcow2. A server that is backed by a disk image can quickly zero whole allocation units.
+   * The largest allocation unit of qcow2. A server that is backed by a disk image can quickly zero
+   * whole allocation units.
    */
   private static final long LARGEST_UNIT = 2 << 20;
 
@@ -120,10 +121,18 @@ public final class NbdDevice
   }
 
   /**
-   * Attaches to an array that a node serves. The attachment is exclusive: no other client can attach to the array with this method. The node admits the client only after the client's requests from earlier connections have finished on every node of the cluster. The node refuses the client if another client has been admitted in the meantime.
+   * Attaches to an array that a node serves. The attachment is exclusive: no other client can
+   * attach to the array with this method. The node admits the client only after the client's
+   * requests from earlier connections have finished on every node of the cluster. The node refuses
+   * the client if another client has been admitted in the meantime.
+   *
    * @param client the client's identity, which is the same on all of its connections
-   * @param returns whether the client has written data through earlier connections and relies on that data
-   * @throws DeviceException as for {@link #connect(NbdUri, NbdClientConfig, Env)}; also of kind {@link IoFailure#BUSY} if another client has attached the array, or {@link IoFailure#NOT_SUPPORTED} if the node's mirrorctl version does not guarantee exclusive attachment
+   * @param returns whether the client has written data through earlier connections and relies on
+   *     that data
+   * @throws DeviceException as for {@link #connect(NbdUri, NbdClientConfig, Env)}; also of kind
+   *     {@link IoFailure#BUSY} if another client has attached the array, or {@link
+   *     IoFailure#NOT_SUPPORTED} if the node's mirrorctl version does not guarantee exclusive
+   *     attachment
    */
   public static NbdDevice attach(
       NbdUri uri,

@@ -188,7 +188,8 @@ final class NbdRequest {
   }
 
   /**
-   * Returns whether the request may be sent now. The result is always true if a server may already have received the request.
+   * Returns whether the request may be sent now. The result is always true if a server may already
+   * have received the request.
    */
   boolean mayBeSent() {
     return sent
@@ -199,7 +200,9 @@ final class NbdRequest {
 
   /**
    * Records that the request is about to be sent with {@link #putHeader}.
-   * @param mark the number of writes acknowledged so far, which the caller has just obtained from {@link UnflushedWrites#beforeFlush}
+   *
+   * @param mark the number of writes acknowledged so far, which the caller has just obtained from
+   *     {@link UnflushedWrites#beforeFlush}
    */
   void aboutToBeSent(long mark) {
     sent = true;

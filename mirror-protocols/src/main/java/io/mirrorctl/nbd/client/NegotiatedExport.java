@@ -109,9 +109,7 @@ record NegotiatedExport(
         && has(NbdProtocolConstants.FLAG_SEND_WRITE_ZEROES);
   }
 
-  /**
-   * Returns the features that an NBD device has when it is connected to this export.
-   */
+  /** Returns the features that an NBD device has when it is connected to this export. */
   Set<DeviceFeature> features(boolean readOnly) {
     var features = EnumSet.noneOf(DeviceFeature.class);
     if (readOnly || has(NbdProtocolConstants.FLAG_READ_ONLY)) {
@@ -166,7 +164,10 @@ record NegotiatedExport(
   }
 
   /**
-   * Compares this export with the export that the server offers now. If an open device cannot continue with the new export, returns the reason. Returns empty if the two exports are compatible. The new export must still have every capability that this client relies on. Additional capabilities are allowed.
+   * Compares this export with the export that the server offers now. If an open device cannot
+   * continue with the new export, returns the reason. Returns empty if the two exports are
+   * compatible. The new export must still have every capability that this client relies on.
+   * Additional capabilities are allowed.
    */
   Optional<String> incompatibilityWith(NegotiatedExport now) {
     if (now.sizeBytes != sizeBytes) {

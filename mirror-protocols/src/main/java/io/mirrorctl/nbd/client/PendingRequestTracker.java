@@ -163,7 +163,8 @@ final class PendingRequestTracker {
   }
 
   /**
-   * Completes the requests that were not allowed to be sent. The caller must not hold a lock, because the requests' callbacks may acquire other locks.
+   * Completes the requests that were not allowed to be sent. The caller must not hold a lock,
+   * because the requests' callbacks may acquire other locks.
    */
   void completeForbidden() {
     for (NbdRequest next = forbidden.poll(); next != null; next = forbidden.poll()) {
@@ -202,7 +203,8 @@ final class PendingRequestTracker {
   }
 
   /**
-   * Returns the number of unanswered requests, including those that have been announced but not queued yet.
+   * Returns the number of unanswered requests, including those that have been announced but not
+   * queued yet.
    */
   int size() {
     lock.lock();
@@ -214,7 +216,8 @@ final class PendingRequestTracker {
   }
 
   /**
-   * Returns the send time of the oldest request in flight. If no request is in flight, returns the given default value.
+   * Returns the send time of the oldest request in flight. If no request is in flight, returns the
+   * given default value.
    */
   long oldestNanos(long otherwise) {
     lock.lock();

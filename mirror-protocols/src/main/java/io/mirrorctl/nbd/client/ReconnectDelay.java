@@ -27,7 +27,10 @@ final class ReconnectDelay {
   }
 
   /**
-   * Records that a connection has ended. A short-lived connection counts as a failure. Backing off after short-lived connections keeps the client from flooding a server that drops every connection immediately.
+   * Records that a connection has ended. A short-lived connection counts as a failure. Backing off
+   * after short-lived connections keeps the client from flooding a server that drops every
+   * connection immediately.
+   *
    * @param ofUse whether the server replied to any request
    */
   void ended(long afterNanos, boolean ofUse) {

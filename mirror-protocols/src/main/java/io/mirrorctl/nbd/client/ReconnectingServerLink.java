@@ -18,13 +18,26 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The link between an NBD device and its server. The link maintains a session and reconnects when the session is lost. The link also decides whether to resend or fail the requests that were in flight.
+ * The link between an NBD device and its server. The link maintains a session and reconnects when
+ * the session is lost. The link also decides whether to resend or fail the requests that were in
+ * flight.
  *
- * <p>If a session is lost before acknowledged writes have been flushed, the server may have lost those writes. After a possible data loss, every request fails with {@link IoFailure#VOLATILE_LOSS} until {@link #acknowledgeLoss} is called. On a shared device, every lost session counts as a possible data loss, because other nodes also write to the device. Some servers, such as the mirrorctl disk server, report a storage ID. If the storage ID is unchanged after a reconnect, no data was lost. If data loss is ruled out, requests wait for the next session and are resent. Resending is safe for every request type. When the retry limit expires, the waiting requests fail and new requests fail immediately. The link keeps trying to reconnect even after the retry limit.
+ * <p>If a session is lost before acknowledged writes have been flushed, the server may have lost
+ * those writes. After a possible data loss, every request fails with {@link
+ * IoFailure#VOLATILE_LOSS} until {@link #acknowledgeLoss} is called. On a shared device, every lost
+ * session counts as a possible data loss, because other nodes also write to the device. Some
+ * servers, such as the mirrorctl disk server, report a storage ID. If the storage ID is unchanged
+ * after a reconnect, no data was lost. If data loss is ruled out, requests wait for the next
+ * session and are resent. Resending is safe for every request type. When the retry limit expires,
+ * the waiting requests fail and new requests fail immediately. The link keeps trying to reconnect
+ * even after the retry limit.
  *
- * <p>Before a new session accepts requests, the link verifies the disk's identity with a {@link DiskIdentityCheck}. An outage lasts until the identity check has passed.
+ * <p>Before a new session accepts requests, the link verifies the disk's identity with a {@link
+ * DiskIdentityCheck}. An outage lasts until the identity check has passed.
  *
- * <p>Threading: any thread may call {@link #submit} and the accessors. A background thread, called the keeper, waits for a session to end and opens the next session. This object's monitor guards all state. No thread holds the monitor during a blocking operation or a call to a session.
+ * <p>Threading: any thread may call {@link #submit} and the accessors. A background thread, called
+ * the keeper, waits for a session to end and opens the next session. This object's monitor guards
+ * all state. No thread holds the monitor during a blocking operation or a call to a session.
  */
 final class ReconnectingServerLink {
   private static final System.Logger LOG = System.getLogger(NbdDevice.class.getName());
@@ -241,7 +254,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Fails all requests permanently, and returns true. If a newer session may have resent the requests of the given lost session, this method does nothing and returns false.
+   * Fails all requests permanently, and returns true. If a newer session may have resent the
+   * requests of the given lost session, this method does nothing and returns false.
    */
   boolean abandon(LostSession cut) {
     synchronized (this) {
@@ -530,7 +544,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Fails the queued requests if the retry limit has just expired. Returns true if this call detected that the retry limit has expired.
+   * Fails the queued requests if the retry limit has just expired. Returns true if this call
+   * detected that the retry limit has expired.
    */
   @GuardedBy("this")
   private boolean failIfRetryLimitExpired() {

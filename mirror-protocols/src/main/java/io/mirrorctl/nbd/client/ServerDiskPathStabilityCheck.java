@@ -23,7 +23,8 @@ final class ServerDiskPathStabilityCheck {
   private Deadline expiry;
 
   /**
-   * The reconnect count at the time when the server last rejected the path check as unsupported. The path check is retried after each reconnect, because the server may have been upgraded.
+   * The reconnect count at the time when the server last rejected the path check as unsupported.
+   * The path check is retried after each reconnect, because the server may have been upgraded.
    */
   private long unsupportedAt = -1;
 

@@ -62,7 +62,8 @@ final class ServerOutageState {
   }
 
   /**
-   * Extends the time that requests wait during this outage. The extension gives an unresponsive host its full time to recover, even if the client detected the outage early.
+   * Extends the time that requests wait during this outage. The extension gives an unresponsive
+   * host its full time to recover, even if the client detected the outage early.
    */
   void extend(Duration by) {
     extension = by;

@@ -32,7 +32,8 @@ final class UnflushedWrites {
   }
 
   /**
-   * Records that a flush has succeeded. The {@code mark} argument is the value that {@link #beforeFlush} returned before the flush was sent.
+   * Records that a flush has succeeded. The {@code mark} argument is the value that {@link
+   * #beforeFlush} returned before the flush was sent.
    */
   void flushed(long mark) {
     covered.accumulateAndGet(mark, Math::max);

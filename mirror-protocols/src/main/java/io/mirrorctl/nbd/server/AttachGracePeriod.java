@@ -8,9 +8,14 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The grace period during which an attached array stays reserved for a host that has disconnected. The disconnected host may be failing over to another node. A claim is the record of which host has attached the array. Other hosts can attach the array once this node has observed for one minute that the claim is unchanged and its holder is disconnected. Each node measures the grace period itself, so nodes never need to compare their clocks.
+ * The grace period during which an attached array stays reserved for a host that has disconnected.
+ * The disconnected host may be failing over to another node. A claim is the record of which host
+ * has attached the array. Other hosts can attach the array once this node has observed for one
+ * minute that the claim is unchanged and its holder is disconnected. Each node measures the grace
+ * period itself, so nodes never need to compare their clocks.
  *
- * <p>Time is counted in timer ticks. A delayed tick counts as at most two ticks, because no host can reconnect to a stalled node.
+ * <p>Time is counted in timer ticks. A delayed tick counts as at most two ticks, because no host
+ * can reconnect to a stalled node.
  *
  * <p>Threading: thread-safe.
  */
@@ -28,7 +33,8 @@ final class AttachGracePeriod {
   private ExclusiveClientAttachLock.Claim seen = ExclusiveClientAttachLock.Claim.NONE;
 
   /**
-   * The time left in the grace period, in nanoseconds. The grace period belongs to the most recently seen attach claim (a client's exclusive hold on the array).
+   * The time left in the grace period, in nanoseconds. The grace period belongs to the most
+   * recently seen attach claim (a client's exclusive hold on the array).
    */
   @GuardedBy("this")
   private long left;

@@ -51,7 +51,8 @@ final class AttachedClient {
   private boolean detached;
 
   /**
-   * The grace period of a disconnected client. Only the thread that has set {@link #taking} may use this field.
+   * The grace period of a disconnected client. Only the thread that has set {@link #taking} may use
+   * this field.
    */
   private final AttachGracePeriod gracePeriod = new AttachGracePeriod();
 
@@ -132,7 +133,8 @@ final class AttachedClient {
   }
 
   /**
-   * Returns the name of the connected host. If the connected host is dead, its sessions are terminated a few seconds after this call.
+   * Returns the name of the connected host. If the connected host is dead, its sessions are
+   * terminated a few seconds after this call.
    */
   synchronized Optional<String> connected(Env env) {
     if (present == null) {

@@ -39,7 +39,9 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServe
   private @Nullable ByteBuffer inputMemory;
 
   /**
-   * The export that this connection's client may write to, or null if the client only reads. If this field is set, the connection has acquired the export's writer lock. Only one thread uses this field.
+   * The export that this connection's client may write to, or null if the client only reads. If
+   * this field is set, the connection has acquired the export's writer lock. Only one thread uses
+   * this field.
    */
   private @Nullable Export written;
 
@@ -115,7 +117,8 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServe
       LOG.log(Level.WARNING, "nbd {0}: connection closed: {1}", peer, e.getMessage());
     } catch (IOException e) {
       if (late) {
-        LOG.log(Level.WARNING, "nbd {0}: connection closed because the handshake took too long", peer);
+        LOG.log(
+            Level.WARNING, "nbd {0}: connection closed because the handshake took too long", peer);
       } else if (!closed) {
         LOG.log(
             Level.DEBUG, "nbd {0}: connection lost during the handshake: {1}", peer, e.toString());

@@ -26,7 +26,8 @@ final class DiskClientRegistry<S> {
   record Present<S>(S connection, DiskClientIdentity client) {}
 
   /**
-   * Registers a connection. The connection's requests may reach the disk until {@link #remove} is called.
+   * Registers a connection. The connection's requests may reach the disk until {@link #remove} is
+   * called.
    */
   void add(S connection, DiskClientIdentity client, boolean writes) {
     users.put(connection, new User(client, writes));
@@ -55,7 +56,9 @@ final class DiskClientRegistry<S> {
   }
 
   /**
-   * Returns the writer, if any, that may have changed the disk while the given client was disconnected. After another client's writes, a reconnecting client has a stale view of the disk and must not base writes on it.
+   * Returns the writer, if any, that may have changed the disk while the given client was
+   * disconnected. After another client's writes, a reconnecting client has a stale view of the disk
+   * and must not base writes on it.
    */
   Optional<DiskClientIdentity> successorOf(DiskClientIdentity client) {
     boolean returns = client instanceof DiskClientIdentity.Single single && single.returns();

@@ -26,13 +26,22 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The access control of a disk server, which decides which clients may use the disk (docs/protocols/fencing.md). Write access belongs either to the unfenced nodes of one cluster or to a single client that is not a node. Other clients may only read.
+ * The access control of a disk server, which decides which clients may use the disk
+ * (docs/protocols/fencing.md). Write access belongs either to the unfenced nodes of one cluster or
+ * to a single client that is not a node. Other clients may only read.
  *
- * <p>When a node connects with a new incarnation, all earlier incarnations of that node are fenced. The server acknowledges a fence only when the fence is durable and the disk has completed the fenced node's last request.
+ * <p>When a node connects with a new incarnation, all earlier incarnations of that node are fenced.
+ * The server acknowledges a fence only when the fence is durable and the disk has completed the
+ * fenced node's last request.
  *
- * <p>Fencing is ineffective if the state file is removed or restored from a backup. Fencing also cannot stop writes that are delayed inside the disk, as can happen if the disk is itself a remote device. When a client reconnects, the server normally detects whether another client has written in the meantime. Intervening writes go undetected if the reconnecting client is anonymous or the server has restarted.
+ * <p>Fencing is ineffective if the state file is removed or restored from a backup. Fencing also
+ * cannot stop writes that are delayed inside the disk, as can happen if the disk is itself a remote
+ * device. When a client reconnects, the server normally detects whether another client has written
+ * in the meantime. Intervening writes go undetected if the reconnecting client is anonymous or the
+ * server has restarted.
  *
- * <p>Threading: thread-safe. The methods {@link #identify}, {@link #fence}, {@link #cut}, {@link #isReadOnlyFor} and {@link #admit} may block.
+ * <p>Threading: thread-safe. The methods {@link #identify}, {@link #fence}, {@link #cut}, {@link
+ * #isReadOnlyFor} and {@link #admit} may block.
  */
 public final class DiskFencingEnforcer {
   private static final System.Logger LOG = System.getLogger(DiskFencingEnforcer.class.getName());
@@ -119,9 +128,13 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Records a client's node identity, and fences the node's earlier incarnations. Nothing is recorded while a client that is not a cluster node has the disk open for writing. Recording the identity would reserve that client's disk for a cluster.
+   * Records a client's node identity, and fences the node's earlier incarnations. Nothing is
+   * recorded while a client that is not a cluster node has the disk open for writing. Recording the
+   * identity would reserve that client's disk for a cluster.
+   *
    * @throws RefusedException if the node may not use the disk
-   * @throws IOException if the change cannot be stored, or requests of an earlier incarnation are still in flight
+   * @throws IOException if the change cannot be stored, or requests of an earlier incarnation are
+   *     still in flight
    */
   void identify(NodeIdentity who) throws RefusedException, IOException, InterruptedException {
     synchronized (this) {
@@ -210,8 +223,12 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Terminates sessions whose client has lost its connection. The client must be a node in the requester's cluster. The termination is not recorded in the state file, because the node no longer uses the lost sessions and is allowed to open new ones.
-   * @param last the latest session to terminate; the earlier sessions of the same client device are terminated too
+   * Terminates sessions whose client has lost its connection. The client must be a node in the
+   * requester's cluster. The termination is not recorded in the state file, because the node no
+   * longer uses the lost sessions and is allowed to open new ones.
+   *
+   * @param last the latest session to terminate; the earlier sessions of the same client device are
+   *     terminated too
    * @throws RefusedException if the requester is fenced, or the sessions belong to another cluster
    * @throws IOException if requests of those sessions are still in flight
    */
@@ -294,7 +311,12 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Returns whether a client gets read-only access. Access is read-only if the client asks for it. An anonymous client also gets read-only access if another writer is connected or the disk is reserved for nodes. What looks like another writer may be an old, broken connection from the same anonymous client. This method therefore waits a limited time for the existing writer's connection to end.
+   * Returns whether a client gets read-only access. Access is read-only if the client asks for it.
+   * An anonymous client also gets read-only access if another writer is connected or the disk is
+   * reserved for nodes. What looks like another writer may be an old, broken connection from the
+   * same anonymous client. This method therefore waits a limited time for the existing writer's
+   * connection to end.
+   *
    * @param arrival the ticker time at which the client connected
    * @param nanos the maximum time to wait
    */
@@ -312,7 +334,10 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Returns whether an existing writer and a new anonymous client are known to be different clients. The two clients are different if the writer was still active after the anonymous client connected. The {@code arrival} parameter is the time at which the anonymous client connected.
+   * Returns whether an existing writer and a new anonymous client are known to be different
+   * clients. The two clients are different if the writer was still active after the anonymous
+   * client connected. The {@code arrival} parameter is the time at which the anonymous client
+   * connected.
    */
   private static boolean isDifferentClient(
       DiskClientRegistry.Present<NbdTransmissionSession> writer, long arrival) {

@@ -20,9 +20,15 @@ import org.jspecify.annotations.Nullable;
 /**
  * A device exported under a name, and the sessions that use it.
  *
- * <p>A client that reconnects after losing its connection must not race with its own earlier writes. The server therefore admits a new session only when no closed session has a write in flight. The server must also know that every other session was still open when the new client connected. If clients identify themselves, the server checks only the sessions of the same client.
+ * <p>A client that reconnects after losing its connection must not race with its own earlier
+ * writes. The server therefore admits a new session only when no closed session has a write in
+ * flight. The server must also know that every other session was still open when the new client
+ * connected. If clients identify themselves, the server checks only the sessions of the same
+ * client.
  *
- * <p>A host or network failure can hide a client's disconnect from the server. After a hidden disconnect, the old session appears idle until the keepalive timeout closes it. If the client then reconnects without a {@linkplain SessionId session ID}, it may race with its earlier writes.
+ * <p>A host or network failure can hide a client's disconnect from the server. After a hidden
+ * disconnect, the old session appears idle until the keepalive timeout closes it. If the client
+ * then reconnects without a {@linkplain SessionId session ID}, it may race with its earlier writes.
  *
  * <p>Threading: thread-safe.
  */
@@ -271,9 +277,7 @@ final class Export {
     }
   }
 
-  /**
-   * Returns the running sessions whose clients may have disconnected by the given time.
-   */
+  /** Returns the running sessions whose clients may have disconnected by the given time. */
   private static List<NbdTransmissionSession> leaving(List<NbdTransmissionSession> all, long time)
       throws InterruptedException {
     List<NbdTransmissionSession> leaving = new ArrayList<>();

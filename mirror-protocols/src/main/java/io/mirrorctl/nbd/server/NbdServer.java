@@ -38,7 +38,9 @@ public final class NbdServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(NbdServer.class.getName());
 
   /**
-   * The maximum number of connections that can wait for a refusal message at the same time. Connections are refused when the server is at its connection limit. If this many connections are already waiting, the server closes a new connection without a message.
+   * The maximum number of connections that can wait for a refusal message at the same time.
+   * Connections are refused when the server is at its connection limit. If this many connections
+   * are already waiting, the server closes a new connection without a message.
    */
   private static final int MAX_CONCURRENT_REFUSALS = 16;
 
@@ -86,7 +88,10 @@ public final class NbdServer implements Closeable {
   }
 
   /**
-   * Starts a server like {@link #start(NbdServerConfig, NbdExports, Optional, Env)}, with a custom threshold for the shared reader. Once the threshold is reached, one shared thread reads from all busy connections.
+   * Starts a server like {@link #start(NbdServerConfig, NbdExports, Optional, Env)}, with a custom
+   * threshold for the shared reader. Once the threshold is reached, one shared thread reads from
+   * all busy connections.
+   *
    * @param many the number of busy connections at which the shared thread takes over
    */
   static NbdServer start(

@@ -73,7 +73,9 @@ public record NbdServerConfig(
   }
 
   /**
-   * The default limit on payload bytes in memory. This amount is enough to keep disks and networks busy. While the member disks process the requests, the array needs an equal amount of additional memory.
+   * The default limit on payload bytes in memory. This amount is enough to keep disks and networks
+   * busy. While the member disks process the requests, the array needs an equal amount of
+   * additional memory.
    */
   private static final long IN_FLIGHT_BYTES = 32L << 20;
 

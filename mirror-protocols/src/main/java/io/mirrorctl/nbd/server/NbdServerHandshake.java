@@ -83,9 +83,7 @@ final class NbdServerHandshake {
   private boolean zeroes;
   private Headers headers = Headers.SIMPLE;
 
-  /**
-   * The export name that the client sent when it selected the base:allocation context.
-   */
+  /** The export name that the client sent when it selected the base:allocation context. */
   private Optional<String> allocationOf = Optional.empty();
 
   private DiskClientIdentity client = new DiskClientIdentity.Unknown();
@@ -178,9 +176,7 @@ final class NbdServerHandshake {
     return tls.required() && !transport.isTls();
   }
 
-  /**
-   * Handles a handshake option for which the protocol allows an error reply.
-   */
+  /** Handles a handshake option for which the protocol allows an error reply. */
   private Step option(int option, int length) throws IOException, InterruptedException {
     var replies = new NbdOptionReplyWriter(option);
     if (length > MAX_OPTION_BYTES) {
@@ -252,7 +248,8 @@ final class NbdServerHandshake {
       return answer(replies);
     } catch (Malformed e) {
       return answer(
-          new NbdOptionReplyWriter(option).error(NbdProtocolConstants.REP_ERR_INVALID, e.getMessage()));
+          new NbdOptionReplyWriter(option)
+              .error(NbdProtocolConstants.REP_ERR_INVALID, e.getMessage()));
     }
   }
 
@@ -386,7 +383,11 @@ final class NbdServerHandshake {
   }
 
   /**
-   * Returns whether the server may offer multiple connections to a client with write access. A disk server does not offer multiple connections to an anonymous client, because the server cannot tell which connections belong to that client. Nodes of earlier releases are anonymous, but they are still offered multiple connections because they open only one. A node of an earlier release would refuse to reconnect if the server stopped offering multiple connections.
+   * Returns whether the server may offer multiple connections to a client with write access. A disk
+   * server does not offer multiple connections to an anonymous client, because the server cannot
+   * tell which connections belong to that client. Nodes of earlier releases are anonymous, but they
+   * are still offered multiple connections because they open only one. A node of an earlier release
+   * would refuse to reconnect if the server stopped offering multiple connections.
    */
   private boolean mayOfferMultiConn(boolean allocation) {
     boolean likeReleasedNode = headers.haveChunks() && allocation && !unlikeReleasedNode;
@@ -421,7 +422,8 @@ final class NbdServerHandshake {
     replies.ack();
   }
 
-  private void handleDiskServerOption(int option, OptionDataReader data, NbdOptionReplyWriter replies)
+  private void handleDiskServerOption(
+      int option, OptionDataReader data, NbdOptionReplyWriter replies)
       throws InterruptedException, Malformed {
     if (server.fences().isEmpty()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNSUP, "this is not a disk server");

@@ -151,7 +151,8 @@ final class NbdTransmissionSession
   }
 
   /**
-   * Returns whether this session is the session {@code last} or an earlier session of the same client device.
+   * Returns whether this session is the session {@code last} or an earlier session of the same
+   * client device.
    */
   boolean isUpTo(SessionId last) {
     return id.filter(own -> own.equals(last) || own.isEarlierThan(last)).isPresent();

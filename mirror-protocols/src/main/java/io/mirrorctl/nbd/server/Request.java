@@ -34,7 +34,8 @@ record Request(
   }
 
   /**
-   * Returns a copy of this request with its payload and reserved memory attached. The copy is ready to be executed.
+   * Returns a copy of this request with its payload and reserved memory attached. The copy is ready
+   * to be executed.
    */
   Request holding(@Nullable ByteBuffer data, int bytes) {
     return new Request(flags, type, cookie, offset, length, data, bytes, null);

@@ -20,7 +20,9 @@ import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
 
 /**
- * The server side of TLS. The certificate files are reloaded when they change, so that certificates can be renewed while the server runs. If a changed file is unusable, the server logs the problem and keeps the last valid certificates.
+ * The server side of TLS. The certificate files are reloaded when they change, so that certificates
+ * can be renewed while the server runs. If a changed file is unusable, the server logs the problem
+ * and keeps the last valid certificates.
  *
  * <p>Threading: thread-safe.
  */

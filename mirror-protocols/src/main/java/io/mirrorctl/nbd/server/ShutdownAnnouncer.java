@@ -25,7 +25,8 @@ final class ShutdownAnnouncer {
   private static final Duration POLL = Duration.ofSeconds(2);
 
   /**
-   * How long a client's vote on a shutdown remains valid. Votes expire because a client may have stopped polling after its host died.
+   * How long a client's vote on a shutdown remains valid. Votes expire because a client may have
+   * stopped polling after its host died.
    */
   private static final Duration VOTE_LIFETIME = POLL.plus(Timeouts.RECONNECT);
 
@@ -95,7 +96,8 @@ final class ShutdownAnnouncer {
       } else if (hasElapsed(Timeouts.DISK_RELEASE, releaseStart)) {
         LOG.log(
             Level.WARNING,
-            "the disk server is stopping, although a node has not released the disk in" + " time; that node''s clients may stall briefly");
+            "the disk server is stopping, although a node has not released the disk in"
+                + " time; that node''s clients may stall briefly");
         return;
       }
       wait(RECHECK_MILLIS);

@@ -23,7 +23,8 @@ final class ZeroRangeScanner {
   private static final int MIN_HOLE_BYTES = 16 << 10;
 
   /**
-   * The maximum number of runs in one reply, counting both runs of data and runs of zeroes. The client has to reassemble the runs.
+   * The maximum number of runs in one reply, counting both runs of data and runs of zeroes. The
+   * client has to reassemble the runs.
    */
   static final int MAX_RUNS = 64;
 

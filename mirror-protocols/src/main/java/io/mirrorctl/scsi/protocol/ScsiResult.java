@@ -19,7 +19,8 @@ public record ScsiResult(
   public static final ScsiResult GOOD = of(ScsiStatus.GOOD);
 
   /**
-   * The result of a command that was aborted through the same I_T nexus that sent it. The initiator gets no response to the aborted command.
+   * The result of a command that was aborted through the same I_T nexus that sent it. The initiator
+   * gets no response to the aborted command.
    */
   public static final ScsiResult UNANSWERED = of(ScsiStatus.UNANSWERED);
 

@@ -90,7 +90,8 @@ public record UnmapList(List<Range> ranges) {
   }
 
   /**
-   * Applies an action to {@code count} of the listed blocks, starting at position {@code from}. The blocks are numbered consecutively across all ranges, in list order.
+   * Applies an action to {@code count} of the listed blocks, starting at position {@code from}. The
+   * blocks are numbered consecutively across all ranges, in list order.
    */
   public void part(long from, long count, Action action) throws IOException {
     long start = 0;

@@ -22,9 +22,7 @@ final class CommandQuiesceGate {
 
   private final Env env;
 
-  /**
-   * The lock for the two conditions. This lock guards no other state and is held only briefly.
-   */
+  /** The lock for the two conditions. This lock guards no other state and is held only briefly. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition opened = lock.newCondition();
@@ -101,7 +99,9 @@ final class CommandQuiesceGate {
   }
 
   /**
-   * Waits until no command is running or the drain timeout expires. New commands are admitted during the wait. A failed {@link #close} has blocked commands for some time, and this pause lets them run for an equal time.
+   * Waits until no command is running or the drain timeout expires. New commands are admitted
+   * during the wait. A failed {@link #close} has blocked commands for some time, and this pause
+   * lets them run for an equal time.
    */
   void pauseBeforeRetry() throws InterruptedException {
     boolean _ = awaitEmpty();
@@ -121,9 +121,7 @@ final class CommandQuiesceGate {
     }
   }
 
-  /**
-   * Waits for a condition. Returns false if the deadline passes before the condition holds.
-   */
+  /** Waits for a condition. Returns false if the deadline passes before the condition holds. */
   private boolean await(Condition condition, BooleanSupplier reached, long deadline)
       throws InterruptedException {
     lock.lock();

@@ -35,7 +35,8 @@ public interface LunAdmissionGate {
   boolean hasLease();
 
   /**
-   * Acquires the exclusive right to change the LUN record. Returns false if the deadline passes while another head still holds the right to change the record.
+   * Acquires the exclusive right to change the LUN record. Returns false if the deadline passes
+   * while another head still holds the right to change the record.
    */
   boolean takeTurn(long deadline) throws IOException, InterruptedException;
 
@@ -49,12 +50,15 @@ public interface LunAdmissionGate {
   boolean isSettled() throws IOException;
 
   /**
-   * Undoes {@link #takeExclusive}. The caller may still change the LUN record, because it keeps the right that {@link #takeTurn} granted.
+   * Undoes {@link #takeExclusive}. The caller may still change the LUN record, because it keeps the
+   * right that {@link #takeTurn} granted.
    */
   void releaseExclusive() throws IOException;
 
   /**
-   * Releases the right to change the LUN record. All heads then resume work, using the version of the record that this head holds.
+   * Releases the right to change the LUN record. All heads then resume work, using the version of
+   * the record that this head holds.
+   *
    * @param exclusive whether exclusive access from {@link #takeExclusive} is still held
    */
   void endTurn(boolean exclusive) throws IOException;

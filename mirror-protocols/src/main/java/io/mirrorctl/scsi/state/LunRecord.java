@@ -87,7 +87,9 @@ public record LunRecord(
   }
 
   /**
-   * Returns the initial record for a head that starts serving the unit while no other head serves it. The result has no {@link SessionReservations} and no master, and uses the saved mode settings.
+   * Returns the initial record for a head that starts serving the unit while no other head serves
+   * it. The result has no {@link SessionReservations} and no master, and uses the saved mode
+   * settings.
    */
   public LunRecord started() {
     return with(SessionReservations.NONE)
@@ -123,7 +125,9 @@ public record LunRecord(
   }
 
   /**
-   * Returns a copy of this record in which departed heads have lost their {@link SessionReservations} and the master role. The predicate receives a head's incarnation and returns whether that head has departed.
+   * Returns a copy of this record in which departed heads have lost their {@link
+   * SessionReservations} and the master role. The predicate receives a head's incarnation and
+   * returns whether that head has departed.
    */
   public LunRecord withoutHeads(LongPredicate gone) {
     return with(holds.withoutHeads(gone))

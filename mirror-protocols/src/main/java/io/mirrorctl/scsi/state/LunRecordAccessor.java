@@ -145,7 +145,9 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Returns the record for an admitted command. If this head is not allowed to serve the unit, this method cancels the admission and returns null. A head that serves the unit alone always gets the record, because its medium already refuses commands once the unit is closed.
+   * Returns the record for an admitted command. If this head is not allowed to serve the unit, this
+   * method cancels the admission and returns null. A head that serves the unit alone always gets
+   * the record, because its medium already refuses commands once the unit is closed.
    */
   private @Nullable LunRecord recordOrLeave() {
     if (!isAlone && (copy.isStopped() || !gate.hasLease())) {
@@ -188,10 +190,18 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Changes the LUN record. When this method returns, the new record is durable. This method also waits until no head has device I/O in flight for commands that were admitted under an older record. Commands that are admitted after the change see everything that the change listeners have done.
-   * @param to computes the next version from the current record; nothing else runs during the computation. If the result equals the current record, nothing changes, unless the change is a reset
+   * Changes the LUN record. When this method returns, the new record is durable. This method also
+   * waits until no head has device I/O in flight for commands that were admitted under an older
+   * record. Commands that are admitted after the change see everything that the change listeners
+   * have done.
+   *
+   * @param to computes the next version from the current record; nothing else runs during the
+   *     computation. If the result equals the current record, nothing changes, unless the change is
+   *     a reset
    * @return the current record
-   * @throws ScsiStatusException if the transition throws this exception, or with BUSY if the device does not complete its commands; in both cases the record is unchanged. The exception may also come from {@link LunAdmissionGate#failed}.
+   * @throws ScsiStatusException if the transition throws this exception, or with BUSY if the device
+   *     does not complete its commands; in both cases the record is unchanged. The exception may
+   *     also come from {@link LunAdmissionGate#failed}.
    */
   public LunRecord change(Change why, Transition to)
       throws ScsiStatusException, InterruptedException {
@@ -352,7 +362,8 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Stops serving the logical unit on this head; other heads may continue to serve it. Before this call, all sessions that use the unit on this head must have ended.
+   * Stops serving the logical unit on this head; other heads may continue to serve it. Before this
+   * call, all sessions that use the unit on this head must have ended.
    */
   @Override
   public void close() {

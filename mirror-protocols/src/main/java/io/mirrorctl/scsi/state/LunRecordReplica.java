@@ -21,7 +21,8 @@ public final class LunRecordReplica {
     /** The record is not known yet, and no command is admitted. */
     WAITING,
     /**
-     * No head knows the record. The LUN still accepts commands, except those that need access to the medium.
+     * No head knows the record. The LUN still accepts commands, except those that need access to
+     * the medium.
      */
     LOST,
     KNOWN
@@ -104,7 +105,8 @@ public final class LunRecordReplica {
   }
 
   /**
-   * Waits, without a timeout, until no command is running. New commands are blocked until this replica is opened again.
+   * Waits, without a timeout, until no command is running. New commands are blocked until this
+   * replica is opened again.
    */
   public void drain() {
     boolean interrupted = false;
@@ -141,9 +143,7 @@ public final class LunRecordReplica {
     open();
   }
 
-  /**
-   * Marks the LUN record as lost, and starts admitting commands.
-   */
+  /** Marks the LUN record as lost, and starts admitting commands. */
   public void markLost() {
     phase = Phase.LOST;
     open();
@@ -236,7 +236,8 @@ public final class LunRecordReplica {
   }
 
   /**
-   * Restores a lost LUN record by writing this copy to the store, provided that this copy is the newest. Returns false if nothing was written.
+   * Restores a lost LUN record by writing this copy to the store, provided that this copy is the
+   * newest. Returns false if nothing was written.
    */
   public boolean restore() throws IOException {
     recordLock.lock();

@@ -16,7 +16,9 @@ public interface LunRecordStore {
   Optional<LunRecord> load() throws IOException;
 
   /**
-   * Returns whether a missing record counts as lost. If the result is false, a missing record means that the unit is new or that an operator has removed the record. An operator who removes the record accepts the loss of all reservations.
+   * Returns whether a missing record counts as lost. If the result is false, a missing record means
+   * that the unit is new or that an operator has removed the record. An operator who removes the
+   * record accepts the loss of all reservations.
    */
   default boolean canLose() {
     return false;
@@ -33,7 +35,9 @@ public interface LunRecordStore {
   void save(LunRecord record) throws IOException;
 
   /**
-   * Saves the next version of the record if its persistent state differs from the old version. If saving fails, the old version is kept. An implementation that is shared with other heads overrides this method to save every version.
+   * Saves the next version of the record if its persistent state differs from the old version. If
+   * saving fails, the old version is kept. An implementation that is shared with other heads
+   * overrides this method to save every version.
    */
   default void replace(LunRecord old, LunRecord next) throws IOException {
     if (next.persistentState().equals(old.persistentState())) {
@@ -57,9 +61,7 @@ public interface LunRecordStore {
     }
   }
 
-  /**
-   * Saves the record if none is stored yet, and returns whether it was saved.
-   */
+  /** Saves the record if none is stored yet, and returns whether it was saved. */
   default boolean restore(LunRecord record) throws IOException {
     if (load().isPresent()) {
       return false;

@@ -113,7 +113,8 @@ public record RegistrationRequest(
         .ifPresent(most ->
             LOG.log(
                 Level.WARNING,
-                "a LUN has reached its limit of {0} reservation keys, of which {1} belong to" + " {2}; a registered host can remove them with CLEAR",
+                "a LUN has reached its limit of {0} reservation keys, of which {1} belong to"
+                    + " {2}; a registered host can remove them with CLEAR",
                 Reservations.MAX_REGISTRATIONS,
                 most.getValue(),
                 most.getKey()));

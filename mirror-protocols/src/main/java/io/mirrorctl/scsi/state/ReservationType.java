@@ -3,7 +3,8 @@ package io.mirrorctl.scsi.state;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The type of a persistent reservation, which determines how the reservation restricts other initiators.
+ * The type of a persistent reservation, which determines how the reservation restricts other
+ * initiators.
  */
 public enum ReservationType {
   WRITE_EXCLUSIVE(1, false, false),

@@ -8,7 +8,11 @@ import java.util.function.LongPredicate;
 import java.util.stream.Stream;
 
 /**
- * The non-persistent state that sessions have set on a unit. The state records which sessions have reserved the unit with RESERVE(6), prevented medium removal, or ejected the medium. A reset releases this state. When a session ends, it loses its reservation and no longer prevents medium removal. When a head departs, all state that its sessions have set is released.
+ * The non-persistent state that sessions have set on a unit. The state records which sessions have
+ * reserved the unit with RESERVE(6), prevented medium removal, or ejected the medium. A reset
+ * releases this state. When a session ends, it loses its reservation and no longer prevents medium
+ * removal. When a head departs, all state that its sessions have set is released.
+ *
  * @param reserved the session that has reserved the unit with RESERVE(6)
  * @param preventing the sessions that prevent medium removal
  * @param ejected the session that ejected the medium, if the medium is ejected
@@ -29,7 +33,9 @@ public record SessionReservations(
   }
 
   /**
-   * Returns a copy without the state that the sessions of departed heads have set. The predicate receives a head's incarnation and returns whether that head has departed. If the medium was ejected through a departed head, the medium is loaded again.
+   * Returns a copy without the state that the sessions of departed heads have set. The predicate
+   * receives a head's incarnation and returns whether that head has departed. If the medium was
+   * ejected through a departed head, the medium is loaded again.
    */
   SessionReservations withoutHeads(LongPredicate gone) {
     return new SessionReservations(

@@ -91,7 +91,8 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
   public void endTurn(boolean exclusive) {}
 
   /**
-   * Returns the error to report when a change could not be stored. After the failed change, the store contains the old LUN record again, and the unit continues to use that record.
+   * Returns the error to report when a change could not be stored. After the failed change, the
+   * store contains the old LUN record again, and the unit continues to use that record.
    */
   @Override
   public ScsiStatusException failed(IOException why) {

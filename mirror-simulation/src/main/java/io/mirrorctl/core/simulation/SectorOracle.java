@@ -29,7 +29,8 @@ public final class SectorOracle {
   private final AtomicIntegerArray seen;
 
   /**
-   * One flag for each sector. A value of 1 means that the sector's data may still be lost even after a read has returned it; see {@link #torn}.
+   * One flag for each sector. A value of 1 means that the sector's data may still be lost even
+   * after a read has returned it; see {@link #torn}.
    */
   private final AtomicIntegerArray torn;
 
@@ -80,14 +81,18 @@ public final class SectorOracle {
   }
 
   /**
-   * Records that a node died in the middle of writing this sector. If a member is lost as well, the interrupted write may vanish even though a read has already returned its data. Invariant I10 does not cover the combination of a node death and a member loss.
+   * Records that a node died in the middle of writing this sector. If a member is lost as well, the
+   * interrupted write may vanish even though a read has already returned its data. Invariant I10
+   * does not cover the combination of a node death and a member loss.
    */
   public void torn(int sector) {
     torn.set(sector, 1);
   }
 
   /**
-   * Records that all or part of a member is lost. After such a loss, an unacknowledged write may disappear even if a read has already returned its data. Invariant I10 does not cover the combination of an unacknowledged write and such a loss.
+   * Records that all or part of a member is lost. After such a loss, an unacknowledged write may
+   * disappear even if a read has already returned its data. Invariant I10 does not cover the
+   * combination of an unacknowledged write and such a loss.
    */
   public void memberLost() {
     losses.incrementAndGet();
@@ -97,7 +102,11 @@ public final class SectorOracle {
   }
 
   /**
-   * Records the loss of a member like {@link #memberLost()}, but more precisely. Call this method only after the process has died, when no read is in flight. The caller must know the contents of the members. The oracle tolerates data loss only in sectors whose data was on the lost member but not on the remaining one.
+   * Records the loss of a member like {@link #memberLost()}, but more precisely. Call this method
+   * only after the process has died, when no read is in flight. The caller must know the contents
+   * of the members. The oracle tolerates data loss only in sectors whose data was on the lost
+   * member but not on the remaining one.
+   *
    * @param lost the contents of the lost member, from sector 0
    * @param stays the contents of a remaining in-sync member, from sector 0
    */

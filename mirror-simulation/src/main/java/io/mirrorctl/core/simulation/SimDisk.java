@@ -232,7 +232,9 @@ public final class SimDisk implements BlockDevice {
   }
 
   /**
-   * Makes reads of the given sectors return the given data until the sectors are rewritten. The range must consist of whole sectors. Unlike {@link #corrupt}, this method does not change the content that {@link #peek} returns.
+   * Makes reads of the given sectors return the given data until the sectors are rewritten. The
+   * range must consist of whole sectors. Unlike {@link #corrupt}, this method does not change the
+   * content that {@link #peek} returns.
    */
   public void misread(long offset, byte[] data) {
     int unit = sizes.minimum();

@@ -135,7 +135,9 @@ final class SimStorage {
   }
 
   /**
-   * Simulates a power cut, in which each unflushed sector may revert to an older version. Each power cut uses its own random probability that a sector reverts. Some power cuts therefore revert all unflushed sectors, and others revert none.
+   * Simulates a power cut, in which each unflushed sector may revert to an older version. Each
+   * power cut uses its own random probability that a sector reverts. Some power cuts therefore
+   * revert all unflushed sectors, and others revert none.
    */
   void powerCut(RandomGenerator random) {
     double loss =

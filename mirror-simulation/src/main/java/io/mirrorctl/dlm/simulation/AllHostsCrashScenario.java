@@ -10,9 +10,13 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A simulation scenario that crashes all hosts during or after a membership change, and then restarts one host with a single disk and {@code --run}.
+ * A simulation scenario that crashes all hosts during or after a membership change, and then
+ * restarts one host with a single disk and {@code --run}.
  *
- * <p>A disk that lacks an acknowledged write must be rejected. The array must be able to start from a disk that has the newest superblock. The start must succeed even if ZooKeeper was restored from a backup that lists the disk as stale. The scenario derives the expected results from the contents of the disks, not from the cluster's record in ZooKeeper.
+ * <p>A disk that lacks an acknowledged write must be rejected. The array must be able to start from
+ * a disk that has the newest superblock. The start must succeed even if ZooKeeper was restored from
+ * a backup that lists the disk as stale. The scenario derives the expected results from the
+ * contents of the disks, not from the cluster's record in ZooKeeper.
  */
 final class AllHostsCrashScenario {
   /** The time after which all sessions have expired and all requests have reached the disks. */

@@ -24,7 +24,12 @@ import java.util.function.Predicate;
 import java.util.stream.IntStream;
 
 /**
- * A checker that verifies invariants I1 and I2 against the disk contents each time a write takes effect. Each in-sync member must hold all acknowledged writes. If in-sync members differ in a chunk, each of the members must mark the chunk dirty in at least one bitmap slot. A member is exempt from marking chunks dirty if it has had a failure since it was last brought into sync. If a member's bad-block log lists a sector, the checker assumes that the member lacks that sector's data.
+ * A checker that verifies invariants I1 and I2 against the disk contents each time a write takes
+ * effect. Each in-sync member must hold all acknowledged writes. If in-sync members differ in a
+ * chunk, each of the members must mark the chunk dirty in at least one bitmap slot. A member is
+ * exempt from marking chunks dirty if it has had a failure since it was last brought into sync. If
+ * a member's bad-block log lists a sector, the checker assumes that the member lacks that sector's
+ * data.
  */
 final class BitmapInvariantChecker {
   private static final SectorRange SUPERBLOCK = new SectorRange(8, 16);
@@ -49,7 +54,8 @@ final class BitmapInvariantChecker {
   private final Map<SimulatedSharedDisk, Long> inSyncSinceEvents = new HashMap<>();
 
   /**
-   * The disks that a newer superblock on another member records as removed. A removed disk keeps its last superblock, and another disk may have reused its device number.
+   * The disks that a newer superblock on another member records as removed. A removed disk keeps
+   * its last superblock, and another disk may have reused its device number.
    */
   private final Set<SimulatedSharedDisk> removed = new HashSet<>();
 
@@ -115,7 +121,8 @@ final class BitmapInvariantChecker {
                     && own.settled().devRoles().equals(after.devRoles()));
   }
 
-  private void superblockChanged(SimulatedSharedDisk disk, Optional<Superblock> before, Superblock after) {
+  private void superblockChanged(
+      SimulatedSharedDisk disk, Optional<Superblock> before, Superblock after) {
     removed.remove(disk);
     for (SimulatedSharedDisk other : disks) {
       superblock(other)

@@ -24,9 +24,15 @@ import java.util.SplittableRandom;
 import java.util.UUID;
 
 /**
- * A checker that verifies invariants I13 and I14 when a simulation runs an array with checksums. Each time a write takes effect, the valid checksums must match the data. The checker compares checksums and data for all in-sync members together, and for each member alone. No node may report correct data as corrupt.
+ * A checker that verifies invariants I13 and I14 when a simulation runs an array with checksums.
+ * Each time a write takes effect, the valid checksums must match the data. The checker compares
+ * checksums and data for all in-sync members together, and for each member alone. No node may
+ * report correct data as corrupt.
  *
- * <p>The checker injects corruption only into blocks that have valid checksums. Corrupting a block without a valid checksum would test nothing, because the array is allowed to return or copy that block's corrupt data. During the run, the checker corrupts only blocks that no client writes. The checker injects further corruption at the {@linkplain #end end} of the run.
+ * <p>The checker injects corruption only into blocks that have valid checksums. Corrupting a block
+ * without a valid checksum would test nothing, because the array is allowed to return or copy that
+ * block's corrupt data. During the run, the checker corrupts only blocks that no client writes. The
+ * checker injects further corruption at the {@linkplain #end end} of the run.
  */
 final class ChecksumInvariantChecker {
   static final ChecksumArea AREA =
@@ -36,7 +42,8 @@ final class ChecksumInvariantChecker {
   static final long ROOM = 4 * (AREA.end() - AREA.arrayBytes());
 
   /**
-   * The number of blocks at the start of the array whose checksum pages are unaffected by client writes. The value assumes that the clients write to only one region.
+   * The number of blocks at the start of the array whose checksum pages are unaffected by client
+   * writes. The value assumes that the clients write to only one region.
    */
   private static final int UNWRITTEN_BLOCKS = 228;
 

@@ -43,7 +43,9 @@ final class LeaseRenewalTracker {
   }
 
   /**
-   * Returns whether the session's lease of the given length has expired, allowing for the maximum clock drift. If the result is true, every correct clock shows the lease as expired, even if the lease appears valid.
+   * Returns whether the session's lease of the given length has expired, allowing for the maximum
+   * clock drift. If the result is true, every correct clock shows the lease as expired, even if the
+   * lease appears valid.
    */
   boolean isOver(long session, Duration length) {
     return isOlder(session, length.plus(length.dividedBy(DRIFT)));

@@ -7,17 +7,24 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * A linearizability checker for a sector that all clients write concurrently. The checker records the versions that clients observe. The checker then verifies that the requests could have taken effect one at a time. Each request must take effect between its start and its response.
+ * A linearizability checker for a sector that all clients write concurrently. The checker records
+ * the versions that clients observe. The checker then verifies that the requests could have taken
+ * effect one at a time. Each request must take effect between its start and its response.
  *
- * <p>Because every write is unique, the checker needs only the times at which each write was first and last observed. See Gibbons and Korach, Testing Shared Memories, SIAM Journal on Computing 26 (1997), section 4.
+ * <p>Because every write is unique, the checker needs only the times at which each write was first
+ * and last observed. See Gibbons and Korach, Testing Shared Memories, SIAM Journal on Computing 26
+ * (1997), section 4.
  *
- * <p>A power cut may undo writes that are not durable. A power cut never undoes a durable write, and never restores a version that a durable write has replaced. The version that survives a power cut counts as a durable write at the time of the cut.
+ * <p>A power cut may undo writes that are not durable. A power cut never undoes a durable write,
+ * and never restores a version that a durable write has replaced. The version that survives a power
+ * cut counts as a durable write at the time of the cut.
  */
 final class SectorLinearizabilityChecker {
   private static final long NEVER = Long.MAX_VALUE;
 
   /**
-   * A version of the sector, which one write created. The version records when it was observed since the last power cut.
+   * A version of the sector, which one write created. The version records when it was observed
+   * since the last power cut.
    */
   private static final class Version {
     private final long begin;
@@ -34,7 +41,8 @@ final class SectorLinearizabilityChecker {
     }
 
     /**
-     * Returns whether the observations prove that the sector held this version for some length of time.
+     * Returns whether the observations prove that the sector held this version for some length of
+     * time.
      */
     private boolean stayed() {
       return firstEnd < lastBegin;
@@ -54,9 +62,7 @@ final class SectorLinearizabilityChecker {
   private final int sector;
   private List<Version> versions = new ArrayList<>();
 
-  /**
-   * The versions that an update has read and replaced since the last power cut.
-   */
+  /** The versions that an update has read and replaced since the last power cut. */
   private final Set<Integer> replaced = new HashSet<>();
 
   private long now;
@@ -100,7 +106,8 @@ final class SectorLinearizabilityChecker {
   }
 
   /**
-   * Records that a read-modify-write update was acknowledged. The parameter {@code before} is the version that the update read.
+   * Records that a read-modify-write update was acknowledged. The parameter {@code before} is the
+   * version that the update read.
    */
   void updated(int before, int version, boolean durable) {
     long begin = versions.get(version).begin;

@@ -49,7 +49,8 @@ final class SimulatedCluster {
   private static final int SMALL_SECTORS = 2048;
 
   /**
-   * The number of sectors at the end of the array that all clients write concurrently. These shared sectors are never assigned to a single client.
+   * The number of sectors at the end of the array that all clients write concurrently. These shared
+   * sectors are never assigned to a single client.
    */
   private static final int DISPUTED_SECTORS = 2;
 
@@ -269,7 +270,9 @@ final class SimulatedCluster {
   }
 
   /**
-   * Notifies the test oracle of sectors whose flush failed on one node but succeeded on other nodes. The node that saw the failure could not notify the others before the power cut. The sectors are lost as if the disk had acknowledged a flush without performing it.
+   * Notifies the test oracle of sectors whose flush failed on one node but succeeded on other
+   * nodes. The node that saw the failure could not notify the others before the power cut. The
+   * sectors are lost as if the disk had acknowledged a flush without performing it.
    */
   private void recordLossDespiteFlush(SimulatedSharedDisk disk, List<Long> sectors) {
     for (long sector : sectors) {
@@ -294,11 +297,13 @@ final class SimulatedCluster {
     }
     long bytes = DISK_BYTES + (checksums.isPresent() ? ChecksumInvariantChecker.ROOM : 0);
     for (int i = 0; i < all; i++) {
-      disks.add(new SimulatedSharedDisk("disk" + i, bytes, timeout, simulation, oracle::memberLost));
+      disks.add(
+          new SimulatedSharedDisk("disk" + i, bytes, timeout, simulation, oracle::memberLost));
     }
     latencies(profile.pace().diskMicros(), profile.pace().serverMicros());
     disks.forEach(disk -> disk.onChange(range -> changed(disk, range)));
-    List<SimDisk> storage = disks.stream().limit(members).map(SimulatedSharedDisk::storage).toList();
+    List<SimDisk> storage =
+        disks.stream().limit(members).map(SimulatedSharedDisk::storage).toList();
     int size = checksums.isPresent() ? ARRAY_SECTORS : 0;
     var request =
         new ArrayCreation.Request(

@@ -9,7 +9,8 @@ import java.util.List;
 import java.util.Optional;
 
 /** A disk locator that finds and opens the simulated disks for one node's automatic re-add. */
-record SimulatedDiskLocator(List<SimulatedSharedDisk> disks, SimulatedHost.Life node, ClusterArray array)
+record SimulatedDiskLocator(
+    List<SimulatedSharedDisk> disks, SimulatedHost.Life node, ClusterArray array)
     implements DiskLocator {
   @Override
   public Optional<DiskId> probe(DiskId wanted) {

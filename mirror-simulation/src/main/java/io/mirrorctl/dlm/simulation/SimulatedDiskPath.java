@@ -38,7 +38,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   private boolean closed;
 
   /**
-   * Whether an operator is adding the disk and the node has so far only checked that the disk is unused.
+   * Whether an operator is adding the disk and the node has so far only checked that the disk is
+   * unused.
    */
   private boolean isOnlyProbed;
 
@@ -65,7 +66,9 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     boolean isData(String what, SimulatedSharedDisk disk, long offset, long length);
 
     /**
-     * Registers a request as in flight. The request may take effect at any time until the returned action is run.
+     * Registers a request as in flight. The request may take effect at any time until the returned
+     * action is run.
+     *
      * @param since the time at which the node began to wait for the response
      * @param changes the sectors of the disk that the request may modify
      */
@@ -81,7 +84,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     boolean isConnectedTo(SimulatedSharedDisk disk);
 
     /**
-     * Returns the simulated server sessions for a new path to the disk. The result is empty if the disk's server cannot terminate sessions.
+     * Returns the simulated server sessions for a new path to the disk. The result is empty if the
+     * disk's server cannot terminate sessions.
      */
     Optional<SimulatedDiskServerSessions> sessionsWith(SimulatedSharedDisk disk);
 
@@ -92,7 +96,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     boolean takesStarts();
 
     /**
-     * Returns whether an asynchronous request would have to block. An asynchronous request has no thread to block, so it ends immediately with the outcome "unfinished" instead of waiting.
+     * Returns whether an asynchronous request would have to block. An asynchronous request has no
+     * thread to block, so it ends immediately with the outcome "unfinished" instead of waiting.
      */
     boolean wouldWait();
 
@@ -107,7 +112,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   }
 
   /**
-   * Returns a path to a disk that an operator is adding. Reads through the path count as probes, not as member reads, until the node first writes to the disk.
+   * Returns a path to a disk that an operator is adding. Reads through the path count as probes,
+   * not as member reads, until the node first writes to the disk.
    */
   static SimulatedDiskPath incoming(SimulatedSharedDisk disk, NodeIncarnation life) {
     var path = new SimulatedDiskPath(disk, life, false);

@@ -50,7 +50,8 @@ enum SimulatedFaultType {
   /** A node temporarily loses its path to a disk server that other nodes can still reach. */
   LOST_WAY,
   /**
-   * A longer form of the {@link #LOST_WAY} fault, which may affect several nodes or disks. During this fault, the disk servers are able to terminate sessions.
+   * A longer form of the {@link #LOST_WAY} fault, which may affect several nodes or disks. During
+   * this fault, the disk servers are able to terminate sessions.
    */
   CUT_WAY,
   /** After an outage, a disk server exports a different disk for a while. */
@@ -86,7 +87,8 @@ enum SimulatedFaultType {
   /** An operator grows the array to use all of its disks. */
   GROW,
   /**
-   * All hosts crash at about the time of a membership change, and then one host restarts with only one disk.
+   * All hosts crash at about the time of a membership change, and then one host restarts with only
+   * one disk.
    */
   BLACKOUT,
   /**

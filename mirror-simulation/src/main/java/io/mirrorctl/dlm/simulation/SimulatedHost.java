@@ -54,9 +54,7 @@ final class SimulatedHost {
   /** The time that nodes wait for each other. */
   private static final Duration PEER_TIMEOUT = Duration.ofSeconds(35);
 
-  /**
-   * The pattern that recognizes the value of {@link #PEER_TIMEOUT} in a node's halt message.
-   */
+  /** The pattern that recognizes the value of {@link #PEER_TIMEOUT} in a node's halt message. */
   private static final Pattern TOO_LONG = Pattern.compile("\\b35(000 ms| s)\\b");
 
   private final int number;
@@ -80,7 +78,8 @@ final class SimulatedHost {
   private boolean earlierRelease;
 
   /**
-   * Whether the next start is degraded. The simulated operator sets this flag when a refused start recommends starting degraded, even though all disks are available.
+   * Whether the next start is degraded. The simulated operator sets this flag when a refused start
+   * recommends starting degraded, even though all disks are available.
    */
   private boolean runs;
 
@@ -241,7 +240,9 @@ final class SimulatedHost {
   }
 
   /**
-   * Checks that a hung disk never causes one node to time out waiting for another. A timeout between nodes is allowed only if all disks hang, or if several disks each take seconds to write at the same time.
+   * Checks that a hung disk never causes one node to time out waiting for another. A timeout
+   * between nodes is allowed only if all disks hang, or if several disks each take seconds to write
+   * at the same time.
    */
   private void checkNoPeerTimeout(String reason) {
     if (world.profile().faults().contains(SimulatedFaultType.SILENT_DISK)
@@ -580,7 +581,8 @@ final class SimulatedHost {
     }
 
     /**
-     * Returns how many bytes of a write take effect. A crash truncates writes only in simulations that test atomic writes. Ordinary writes guarantee atomicity only for individual sectors.
+     * Returns how many bytes of a write take effect. A crash truncates writes only in simulations
+     * that test atomic writes. Ordinary writes guarantee atomicity only for individual sectors.
      */
     @Override
     public int takes(long offset, int bytes) {
@@ -610,7 +612,10 @@ final class SimulatedHost {
     }
 
     /**
-     * Returns whether a request is a probe that looks for another array's superblock or for the label of a redo area. A node sends these probes before it joins the array or re-adds a disk. Other nodes are allowed to change the members during a probe. The probing node relies on the result only when the members can no longer change.
+     * Returns whether a request is a probe that looks for another array's superblock or for the
+     * label of a redo area. A node sends these probes before it joins the array or re-adds a disk.
+     * Other nodes are allowed to change the members during a probe. The probing node relies on the
+     * result only when the members can no longer change.
      */
     private boolean isProbe(String what, SimulatedSharedDisk disk, long offset, long length) {
       return (array.isEmpty() || !world.bitmaps().isInSync(disk))
@@ -620,7 +625,8 @@ final class SimulatedHost {
     }
 
     @Override
-    public Runnable inFlight(SimulatedSharedDisk disk, long since, SectorRange changes, boolean isData) {
+    public Runnable inFlight(
+        SimulatedSharedDisk disk, long since, SectorRange changes, boolean isData) {
       var request = new Data(disk, since, changes);
       inFlight++;
       if (isData) {

@@ -77,7 +77,8 @@ public final class SimulatedNode {
   }
 
   /**
-   * Returns an environment for blocking code. The environment has the same clocks and source of randomness as {@link #env()}. Its threads, timers and event loops belong to this node.
+   * Returns an environment for blocking code. The environment has the same clocks and source of
+   * randomness as {@link #env()}. Its threads, timers and event loops belong to this node.
    */
   public Env threadedEnv() {
     var threads = new SimulatedThreads(this, simulation);
@@ -200,7 +201,9 @@ public final class SimulatedNode {
   }
 
   /**
-   * Runs a task on behalf of a thread other than the event loop. If the simulated process is running, the task runs immediately. If the process is paused, the task runs when the process resumes. If the process was killed, the task never runs.
+   * Runs a task on behalf of a thread other than the event loop. If the simulated process is
+   * running, the task runs immediately. If the process is paused, the task runs when the process
+   * resumes. If the process was killed, the task never runs.
    */
   void inProcess(Runnable task) {
     switch (state) {

@@ -23,7 +23,8 @@ final class SimulatedRequestBatcher {
   private static final long SHORT_DELAY_NANOS = 50_000;
 
   /**
-   * A long delay in nanoseconds, which simulates a reader thread that is held up by other processes.
+   * A long delay in nanoseconds, which simulates a reader thread that is held up by other
+   * processes.
    */
   private static final long LONG_DELAY_NANOS = 5_000_000;
 
@@ -36,7 +37,8 @@ final class SimulatedRequestBatcher {
   private boolean submitScheduled;
 
   /**
-   * Whether the node had no lease when the request completed. The value applies to the request whose completion is being reported.
+   * Whether the node had no lease when the request completed. The value applies to the request
+   * whose completion is being reported.
    */
   private boolean unleased;
 

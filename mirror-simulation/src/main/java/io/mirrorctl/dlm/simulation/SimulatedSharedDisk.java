@@ -24,7 +24,8 @@ final class SimulatedSharedDisk {
   private static final long MIN_LATENCY_NANOS = 50_000;
 
   /**
-   * The frequency and size of latency outliers. On average, one delay in every {@code OUTLIER_FACTOR} is that many times longer than normal, so that requests overtake each other.
+   * The frequency and size of latency outliers. On average, one delay in every {@code
+   * OUTLIER_FACTOR} is that many times longer than normal, so that requests overtake each other.
    */
   private static final int OUTLIER_FACTOR = 12;
 
@@ -49,9 +50,7 @@ final class SimulatedSharedDisk {
     }
   }
 
-  /**
-   * The operation that a request performs on the simulated disk.
-   */
+  /** The operation that a request performs on the simulated disk. */
   interface Effect {
     void run(SimDisk disk) throws IOException;
   }
@@ -84,7 +83,8 @@ final class SimulatedSharedDisk {
    * @param timeout the time after which nodes fail an unresponsive disk
    * @param onFailure called when a request fails
    */
-  SimulatedSharedDisk(String name, long bytes, Duration timeout, Simulation simulation, Runnable onFailure) {
+  SimulatedSharedDisk(
+      String name, long bytes, Duration timeout, Simulation simulation, Runnable onFailure) {
     long least = Math.min(timeout.toNanos(), ABANDON_TIMEOUT.toNanos());
     this.timeoutNanos = least - least / 100; // The 1% margin covers clock drift.
     this.name = name;
@@ -226,7 +226,8 @@ final class SimulatedSharedDisk {
   }
 
   /**
-   * Returns whether a node may have timed out and marked the disk as failed. The argument is the time at which the node started to wait for the disk.
+   * Returns whether a node may have timed out and marked the disk as failed. The argument is the
+   * time at which the node started to wait for the disk.
    */
   boolean isLate(long since) {
     return simulation.nanos() - since >= timeoutNanos;

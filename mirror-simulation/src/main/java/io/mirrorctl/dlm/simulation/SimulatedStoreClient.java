@@ -38,7 +38,8 @@ public final class SimulatedStoreClient implements Store {
     DONE,
     NOT_DONE,
     /**
-     * The commit is applied after the client has detected the connection loss, but before the client reconnects.
+     * The commit is applied after the client has detected the connection loss, but before the
+     * client reconnects.
      */
     DONE_LATE
   }

@@ -20,7 +20,8 @@ import java.util.function.IntFunction;
  */
 final class SimulatedStoreSession {
   /**
-   * A request whose response is delayed until the session has caught up with the commit number {@code seen}.
+   * A request whose response is delayed until the session has caught up with the commit number
+   * {@code seen}.
    */
   private record Waiting(int seen, Runnable answer) {}
 
@@ -275,7 +276,8 @@ final class SimulatedStoreSession {
   }
 
   /**
-   * Checks whether the servers still receive the session's heartbeats, and starts or cancels the expiry timer accordingly.
+   * Checks whether the servers still receive the session's heartbeats, and starts or cancels the
+   * expiry timer accordingly.
    */
   void silence() {
     if (!alive || servers.isStopped()) {

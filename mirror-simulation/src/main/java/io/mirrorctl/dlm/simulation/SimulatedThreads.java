@@ -27,7 +27,8 @@ final class SimulatedThreads implements Executor {
   private final Simulation simulation;
 
   /**
-   * The queue that receives a blocked thread's continuation once the thread has been granted its monitor.
+   * The queue that receives a blocked thread's continuation once the thread has been granted its
+   * monitor.
    */
   private final BlockingQueue<Runnable> unblocked = new ArrayBlockingQueue<>(1);
 

@@ -21,9 +21,14 @@ import java.util.concurrent.CompletionStage;
 import java.util.function.Consumer;
 
 /**
- * A simulated ZooKeeper ensemble that all nodes of a simulation share. The ensemble is modelled as one server.
+ * A simulated ZooKeeper ensemble that all nodes of a simulation share. The ensemble is modelled as
+ * one server.
  *
- * <p>As with real servers, each session sees the commits of other sessions after a delay, which differs between sessions. A session expires some time after the servers last heard from it. The expiry delay is usually between two thirds and 110% of the session timeout. Occasionally a session expires after only a third of the timeout, as if a heartbeat had never reached the leader.
+ * <p>As with real servers, each session sees the commits of other sessions after a delay, which
+ * differs between sessions. A session expires some time after the servers last heard from it. The
+ * expiry delay is usually between two thirds and 110% of the session timeout. Occasionally a
+ * session expires after only a third of the timeout, as if a heartbeat had never reached the
+ * leader.
  */
 public final class SimulatedZooKeeper {
   /** A completed commit. */
@@ -58,9 +63,7 @@ public final class SimulatedZooKeeper {
     return this;
   }
 
-  /**
-   * Makes sessions expire only after they have been silent for their entire timeout.
-   */
+  /** Makes sessions expire only after they have been silent for their entire timeout. */
   public SimulatedZooKeeper patient() {
     patient = true;
     return this;

@@ -174,7 +174,8 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Schedules a fault at one of the profile's injection points, for example between two disk requests of the node.
+   * Schedules a fault at one of the profile's injection points, for example between two disk
+   * requests of the node.
    */
   private void atCriticalMoment(SimulatedHost host, String what, Consumer<SimulatedHost> fate) {
     Moment moment = any(world.profile().moments());
@@ -605,7 +606,8 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Re-adds the disks that automatic re-add has excluded because they were flapping. Disks that were not flapping should be re-added automatically.
+   * Re-adds the disks that automatic re-add has excluded because they were flapping. Disks that
+   * were not flapping should be re-added automatically.
    */
   private void reAddFlapping(ClusterArray array) throws IOException {
     for (ReAddStatus disk : array.array().reAdd().status()) {

@@ -33,7 +33,8 @@ final class SimulationFaultTriggers {
     }
 
     /**
-     * Returns whether this action matches {@code awaited}, the action that triggers a pending fault.
+     * Returns whether this action matches {@code awaited}, the action that triggers a pending
+     * fault.
      */
     private boolean isOf(Moment awaited) {
       return this == awaited
@@ -60,9 +61,7 @@ final class SimulationFaultTriggers {
   /** The approximate round-trip time of a request, in nanoseconds. */
   private static final long ROUND_TRIP_NANOS = 3_000_000;
 
-  /**
-   * A delay so short that no request can reach its disk in that time.
-   */
+  /** A delay so short that no request can reach its disk in that time. */
   private static final long IMMEDIATE_NANOS = 50_000;
 
   private final Simulation simulation;
@@ -74,7 +73,9 @@ final class SimulationFaultTriggers {
   }
 
   /**
-   * Schedules a fault for a node. The fault occurs soon after the node has performed the given action ({@code moment}) the given number of times ({@code count}).
+   * Schedules a fault for a node. The fault occurs soon after the node has performed the given
+   * action ({@code moment}) the given number of times ({@code count}).
+   *
    * @param host the node; any node if empty
    */
   void await(Optional<SimulatedHost> host, Moment moment, int count, Consumer<SimulatedHost> fate) {

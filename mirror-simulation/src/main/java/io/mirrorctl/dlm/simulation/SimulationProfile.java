@@ -466,7 +466,8 @@ public record SimulationProfile(
   }
 
   /**
-   * Returns how requests from different nodes are ordered: by the clients or by the array's range locks.
+   * Returns how requests from different nodes are ordered: by the clients or by the array's range
+   * locks.
    */
   WriteCoherenceMode coherence() {
     return load.where() == AccessPattern.DISPUTED || load.where() == AccessPattern.ATOMIC

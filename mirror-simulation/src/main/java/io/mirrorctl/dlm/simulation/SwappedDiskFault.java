@@ -22,7 +22,8 @@ final class SwappedDiskFault {
   private static final Duration OUTAGE = Duration.ofMillis(300);
 
   /**
-   * The time after which the rollback detection counters (traces) on the members reflect all earlier writes.
+   * The time after which the rollback detection counters (traces) on the members reflect all
+   * earlier writes.
    */
   private static final Duration OLD = Duration.ofSeconds(4);
 
@@ -43,7 +44,8 @@ final class SwappedDiskFault {
     this.member = member;
     this.before = content(member);
     int bytes = before.length;
-    this.other = new SimulatedSharedDisk("another", bytes, Duration.ofSeconds(20), simulation, () -> {});
+    this.other =
+        new SimulatedSharedDisk("another", bytes, Duration.ofSeconds(20), simulation, () -> {});
     int kind = simulation.random().nextInt(4);
     this.isOlderState = kind == 3;
     switch (kind) {

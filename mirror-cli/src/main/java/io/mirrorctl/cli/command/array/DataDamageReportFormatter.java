@@ -98,7 +98,8 @@ final class DataDamageReportFormatter {
   }
 
   /**
-   * Returns lines that describe the given damage entries and then give advice for each kind of damage.
+   * Returns lines that describe the given damage entries and then give advice for each kind of
+   * damage.
    */
   static List<String> lines(String array, DamageReport recorded, List<Entry> entries) {
     if (entries.isEmpty()) {

@@ -60,9 +60,7 @@ public final class StatusCommand extends NodeSubcommand {
     return test.isGiven() && !healthy ? ExitCode.FAILED : ExitCode.DONE;
   }
 
-  /**
-   * Prints the status. Returns false if any array is degraded or in a worse state.
-   */
+  /** Prints the status. Returns false if any array is degraded or in a worse state. */
   private boolean printStatus(Console console) throws IOException, InterruptedException {
     List<ArraySummary> arrays;
     NodeClient node = node();

@@ -195,7 +195,10 @@ public record NodeConfigFile(
   }
 
   /**
-   * Returns a warning for each given array whose entry has no {@code coherent} key. The {@code --coherent} option does not apply to arrays in the configuration file, although a user may expect it to. Nodes of earlier releases ignore {@code --coherent} for arrays in the file, and all nodes must use the same setting.
+   * Returns a warning for each given array whose entry has no {@code coherent} key. The {@code
+   * --coherent} option does not apply to arrays in the configuration file, although a user may
+   * expect it to. Nodes of earlier releases ignore {@code --coherent} for arrays in the file, and
+   * all nodes must use the same setting.
    */
   public List<String> silentOnOrder(List<WantedArray> arrays) {
     return arrays.stream()

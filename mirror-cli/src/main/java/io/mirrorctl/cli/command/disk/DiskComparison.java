@@ -82,9 +82,7 @@ final class DiskComparison {
     }
   }
 
-  /**
-   * The reads that are in flight for one range of the array, with one read per member.
-   */
+  /** The reads that are in flight for one range of the array, with one read per member. */
   private record Reading(
       long offset, int length, List<CompletableFuture<MemberDataReader.Piece>> pieces) {}
 
@@ -132,7 +130,8 @@ final class DiskComparison {
   }
 
   /**
-   * Returns the length of the run of zeroes that starts at {@code from} on all members. The length is in bytes, rounded down to whole sectors.
+   * Returns the length of the run of zeroes that starts at {@code from} on all members. The length
+   * is in bytes, rounded down to whole sectors.
    */
   private long zeroesFrom(long from) throws IOException {
     long zeroes = sizeBytes - from;

@@ -120,7 +120,8 @@ public final class ExamineCommand extends ExamineSubcommand {
   }
 
   /**
-   * Reads the checksum label. The result is empty if the label is missing or unreadable, so that the command can still show the superblock.
+   * Reads the checksum label. The result is empty if the label is missing or unreadable, so that
+   * the command can still show the superblock.
    */
   private static Optional<ChecksumCodec.Label> label(
       BlockDevice device, MemberMetadata metadata, Superblock superblock) {

@@ -66,7 +66,9 @@ final class MemberDataReader {
   }
 
   /**
-   * Returns how many consecutive bytes, starting at offset {@code from}, are known to be zero. This method does not read the bytes.
+   * Returns how many consecutive bytes, starting at offset {@code from}, are known to be zero. This
+   * method does not read the bytes.
+   *
    * @param from the array offset in bytes; must not be less than in the previous call
    */
   long zeroesFrom(long from, long end) throws IOException {
@@ -129,7 +131,8 @@ final class MemberDataReader {
   }
 
   /**
-   * A read of whole device blocks that supplies the data for one {@code Piece}. The requested data begins {@code skipped} bytes after the start of the first block.
+   * A read of whole device blocks that supplies the data for one {@code Piece}. The requested data
+   * begins {@code skipped} bytes after the start of the first block.
    */
   private record Part(Piece piece, int skipped, BlockSpan span) {}
 

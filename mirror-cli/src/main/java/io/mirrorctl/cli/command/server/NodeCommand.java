@@ -283,7 +283,8 @@ public final class NodeCommand extends DiskSubcommand {
       checkArgument(!text.isBlank(), "an empty address would listen on every interface");
       return new Endpoint.Tcp(address.getHost(), address.getPort());
     } catch (IllegalArgumentException e) {
-      throw new IllegalArgumentException("--iscsi requires an address or host:port, not " + text, e);
+      throw new IllegalArgumentException(
+          "--iscsi requires an address or host:port, not " + text, e);
     }
   }
 

@@ -173,7 +173,8 @@ public final class ServeDiskCommand extends Subcommand {
   }
 
   /**
-   * Copies a state file from the location that the first releases used. The first releases derived the file name from the kernel's device name.
+   * Copies a state file from the location that the first releases used. The first releases derived
+   * the file name from the kernel's device name.
    */
   private static void migrateLegacyState(Path former, Path state) throws CommandException {
     if (Files.notExists(state) && Files.exists(former)) {

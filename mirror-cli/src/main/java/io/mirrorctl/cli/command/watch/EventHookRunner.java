@@ -46,9 +46,7 @@ final class EventHookRunner implements AutoCloseable {
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition idle = lock.newCondition();
 
-  /**
-   * The queued events. The runner's lock guards this field and the fields below it.
-   */
+  /** The queued events. The runner's lock guards this field and the fields below it. */
   private final Queue<NodeEvent> waiting = new ArrayDeque<>();
 
   private long lost;
@@ -119,7 +117,9 @@ final class EventHookRunner implements AutoCloseable {
   }
 
   /**
-   * Signals that this thread has stopped running commands. If the thread stopped abnormally, the runner is marked as idle. If the thread stopped normally, another thread may already be running commands in its place.
+   * Signals that this thread has stopped running commands. If the thread stopped abnormally, the
+   * runner is marked as idle. If the thread stopped normally, another thread may already be running
+   * commands in its place.
    */
   private void signalIdle(boolean brokenOff) {
     lock.lock();

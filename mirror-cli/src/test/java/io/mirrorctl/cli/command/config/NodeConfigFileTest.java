@@ -289,10 +289,13 @@ class NodeConfigFileTest {
     assertThat(time.code()).isEqualTo(2);
     assertThat(time.err())
         .contains(
-            "--session-timeout requires a duration", "not soon (" + directory + "/node.yaml line 5)");
+            "--session-timeout requires a duration",
+            "not soon (" + directory + "/node.yaml line 5)");
     assertThat(number.code()).isEqualTo(2);
     assertThat(number.err()).contains("--node-number", "three", "node.yaml line 4)");
-    assertThat(typed.err()).contains("--session-timeout requires a duration").doesNotContain("node.yaml");
+    assertThat(typed.err())
+        .contains("--session-timeout requires a duration")
+        .doesNotContain("node.yaml");
   }
 
   /**

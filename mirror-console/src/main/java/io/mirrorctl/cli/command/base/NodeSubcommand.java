@@ -46,7 +46,8 @@ public abstract class NodeSubcommand extends Subcommand {
   }
 
   /**
-   * Returns the node's response, or empty if the node runs a release that does not support the request.
+   * Returns the node's response, or empty if the node runs a release that does not support the
+   * request.
    */
   protected final <A> Optional<A> askIfKnown(NodeRequest<A> request)
       throws IOException, InterruptedException {

@@ -75,7 +75,9 @@ public final class ServerLifecycle {
   }
 
   /**
-   * Makes a class loader open all its JAR files and keep them open. Java normally opens a JAR file only when a class from that file is first needed. An upgrade may remove a JAR file before Java has opened it.
+   * Makes a class loader open all its JAR files and keep them open. Java normally opens a JAR file
+   * only when a class from that file is first needed. An upgrade may remove a JAR file before Java
+   * has opened it.
    */
   static void openJars(ClassLoader classes) {
     long _ = classes.resources("in none of them").count(); // The search opens every file.

@@ -8,7 +8,10 @@ import java.io.IOException;
 import picocli.CommandLine.Option;
 
 /**
- * The {@code --test} option of commands that check a state. Without {@code --test}, a checking command exits with status 1 in two cases: the check found a problem, or the check could not be performed. The first release of mirrorctl likewise exited with status 1 for both a problem and a failed check.
+ * The {@code --test} option of commands that check a state. Without {@code --test}, a checking
+ * command exits with status 1 in two cases: the check found a problem, or the check could not be
+ * performed. The first release of mirrorctl likewise exited with status 1 for both a problem and a
+ * failed check.
  */
 public final class TestExitStatusOption {
   @Option(
@@ -25,14 +28,16 @@ public final class TestExitStatusOption {
   }
 
   /**
-   * Returns whether {@code --test} was given. With {@code --test}, the exit status distinguishes a detected problem from a check that could not be performed.
+   * Returns whether {@code --test} was given. With {@code --test}, the exit status distinguishes a
+   * detected problem from a check that could not be performed.
    */
   public boolean isGiven() {
     return given;
   }
 
   /**
-   * Runs the check. With {@code --test}, the exit status distinguishes "the check could not run" from "the check found a problem".
+   * Runs the check. With {@code --test}, the exit status distinguishes "the check could not run"
+   * from "the check found a problem".
    */
   public ExitCode run(Check look, Console console) throws IOException, InterruptedException {
     try {

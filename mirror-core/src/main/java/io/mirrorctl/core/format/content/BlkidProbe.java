@@ -13,7 +13,9 @@ import java.util.Optional;
  */
 final class BlkidProbe {
   /**
-   * The types that mirrorctl ignores in libblkid's results, because libblkid detects them by looser criteria than mirrorctl does. For these types, libblkid may report an empty partition table or a coincidental match.
+   * The types that mirrorctl ignores in libblkid's results, because libblkid detects them by looser
+   * criteria than mirrorctl does. For these types, libblkid may report an empty partition table or
+   * a coincidental match.
    */
   private static final ImmutableSet<String> LOOSE =
       ImmutableSet.of("dos partition table", "atari partition table");
@@ -33,7 +35,9 @@ final class BlkidProbe {
           "linux_raid_member");
 
   /**
-   * Signature types that must predate any valid md superblock on the same disk; see {@link DiskContentSignature#takesSector8}. Some of these signatures have only two bytes, and could match by coincidence.
+   * Signature types that must predate any valid md superblock on the same disk; see {@link
+   * DiskContentSignature#takesSector8}. Some of these signatures have only two bytes, and could
+   * match by coincidence.
    */
   private static final ImmutableSet<String> OLDER =
       ImmutableSet.of(

@@ -41,7 +41,9 @@ public final class ExistingDataDetector {
   }
 
   /**
-   * Describes the contents of a disk like {@link #find}, but ignores any array that the disk belongs to. The disk may be a complete or partly initialized member of an array. The result does include any sign that a former member was later reused for other data.
+   * Describes the contents of a disk like {@link #find}, but ignores any array that the disk
+   * belongs to. The disk may be a complete or partly initialized member of an array. The result
+   * does include any sign that a former member was later reused for other data.
    */
   public static Optional<String> findBesideArrays(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
@@ -77,14 +79,18 @@ public final class ExistingDataDetector {
   }
 
   /**
-   * Returns the size of the MBR at the start of the disk, or 0 if there is none. Overwriting the MBR loses nothing, because the caller has already checked that the disk has no partitions.
+   * Returns the size of the MBR at the start of the disk, or 0 if there is none. Overwriting the
+   * MBR loses nothing, because the caller has already checked that the disk has no partitions.
    */
   private static int bootCode(AlignedReader reader) throws IOException {
     return PartitionTables.isMbr(PartitionTables.mbr(reader)) ? SectorRange.SECTOR_BYTES : 0;
   }
 
   /**
-   * Returns whether the disk has leftover member metadata but no superblock. Metadata is left over if the superblock was deliberately zeroed, or if the disk was being prepared as a member. This method looks for a bitmap just after the place where the superblock would be. To detect arrays that had no bitmap, this method also looks for an empty bad-block log.
+   * Returns whether the disk has leftover member metadata but no superblock. Metadata is left over
+   * if the superblock was deliberately zeroed, or if the disk was being prepared as a member. This
+   * method looks for a bitmap just after the place where the superblock would be. To detect arrays
+   * that had no bitmap, this method also looks for an empty bad-block log.
    */
   private static boolean wasMember(AlignedReader reader) throws IOException {
     long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;

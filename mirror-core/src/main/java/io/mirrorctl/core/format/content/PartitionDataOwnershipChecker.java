@@ -11,7 +11,9 @@ import java.util.Collection;
 import java.util.List;
 
 /**
- * A check that decides whether unrecognized data in a member's MBR partitions belongs to the array. Unrecognized data either is part of the array's contents or was written after the disk left the array. The data belongs to the array if another member contains the same data.
+ * A check that decides whether unrecognized data in a member's MBR partitions belongs to the array.
+ * Unrecognized data either is part of the array's contents or was written after the disk left the
+ * array. The data belongs to the array if another member contains the same data.
  */
 public final class PartitionDataOwnershipChecker {
   private static final long WINDOW_SECTORS = (1 << 20) / SectorRange.SECTOR_BYTES;

@@ -45,7 +45,9 @@ final class PartitionTables {
   }
 
   /**
-   * Describes the device's partition table if the table may have been written after the version 1.2 superblock. Writing the superblock damages an existing GPT, so an intact GPT cannot be older than the superblock. The age of an MBR is inferred from its partitions.
+   * Describes the device's partition table if the table may have been written after the version 1.2
+   * superblock. Writing the superblock damages an existing GPT, so an intact GPT cannot be older
+   * than the superblock. The age of an MBR is inferred from its partitions.
    */
   static Optional<String> findBesideSuperblock(AlignedReader reader, Superblock member)
       throws IOException {

@@ -12,18 +12,34 @@ import java.time.Instant;
 import java.util.List;
 
 /**
- * A detector of obsolete MBRs, which are left over from before a disk joined the array. The detector examines the contents at the start of each partition. An MBR is obsolete if it is certain that no partition has been used since the disk joined the array. A partition counts as unused if it has no recognized contents. A partition also counts as unused if its file system is older than the array or was created inside the array. Contents without a timestamp may be newer than the array. If a clock was wrong, any contents may be newer than the array. {@link PartitionDataOwnershipChecker} evaluates unrecognized data.
+ * A detector of obsolete MBRs, which are left over from before a disk joined the array. The
+ * detector examines the contents at the start of each partition. An MBR is obsolete if it is
+ * certain that no partition has been used since the disk joined the array. A partition counts as
+ * unused if it has no recognized contents. A partition also counts as unused if its file system is
+ * older than the array or was created inside the array. Contents without a timestamp may be newer
+ * than the array. If a clock was wrong, any contents may be newer than the array. {@link
+ * PartitionDataOwnershipChecker} evaluates unrecognized data.
  *
- * <p>A partition often covers exactly the same sectors as the array's data. The file system in a coinciding partition belongs to the array only in two cases. <ul> <li>The array was updated after the file system was created, so the partition cannot have been created later. <li>The file system is too large for the partition. </ul>
+ * <p>A partition often covers exactly the same sectors as the array's data. The file system in a
+ * coinciding partition belongs to the array only in two cases.
  *
- * <p>On most disks of Linux arrays, a partition begins well before the array's data. A partition is unused if it is blank up to the start of the array's data. Whatever follows the blank area belongs to the array.
+ * <ul>
+ *   <li>The array was updated after the file system was created, so the partition cannot have been
+ *       created later.
+ *   <li>The file system is too large for the partition.
+ * </ul>
+ *
+ * <p>On most disks of Linux arrays, a partition begins well before the array's data. A partition is
+ * unused if it is blank up to the start of the array's data. Whatever follows the blank area
+ * belongs to the array.
  */
 final class StaleMbrDetector {
   /** The earliest plausible time. Clocks that were never set start at 1970, 1980 or 2000. */
   private static final long FIRST_TIME = Instant.parse("2001-01-01T00:00:00Z").getEpochSecond();
 
   /**
-   * The number of leading sectors to examine when checking whether a partition is in use. Every on-disk format writes something within this many sectors of the start.
+   * The number of leading sectors to examine when checking whether a partition is in use. Every
+   * on-disk format writes something within this many sectors of the start.
    */
   private static final long MIN_HEAD_SECTORS = ((1 << 20) + (64 << 10)) / SectorRange.SECTOR_BYTES;
 
@@ -65,7 +81,9 @@ final class StaleMbrDetector {
   }
 
   /**
-   * Returns whether a partition is unused. A partition is unused if it is blank at both ends. If a partition starts before the array's data, a blank beginning is enough for it to count as unused.
+   * Returns whether a partition is unused. A partition is unused if it is blank at both ends. If a
+   * partition starts before the array's data, a blank beginning is enough for it to count as
+   * unused.
    */
   private boolean isUnused(SectorRange place, AlignedReader partition) throws IOException {
     long ownSectors = member.dataOffset() - place.start();
@@ -109,7 +127,10 @@ final class StaleMbrDetector {
   }
 
   /**
-   * Returns whether the file system is known to have been used only through the array. After a crash, a file system on the array may have a later write time than the array's last update. A crash also leaves the file system marked as mounted. A direct mount of the partition to rescue data leaves no mounted mark, because the user unmounts the partition afterwards.
+   * Returns whether the file system is known to have been used only through the array. After a
+   * crash, a file system on the array may have a later write time than the array's last update. A
+   * crash also leaves the file system marked as mounted. A direct mount of the partition to rescue
+   * data leaves no mounted mark, because the user unmounts the partition afterwards.
    */
   private boolean belongsToArray(FileSystemAge found) {
     boolean stopped = member.isClean() && !member.has(SuperblockFeature.CLUSTERED);

@@ -132,9 +132,7 @@ record UnusedMemberRanges(ImmutableList<SectorRange> ranges) {
     }
   }
 
-  /**
-   * Zeroes the ranges to erase any signatures in them. This method does not flush the device.
-   */
+  /** Zeroes the ranges to erase any signatures in them. This method does not flush the device. */
   void clear(BlockDevice device) throws IOException {
     var reader = AlignedReader.ignoringBadSectors(device);
     for (SectorRange range : steps()) {

@@ -42,7 +42,8 @@ final class ArrayNameConflictDetector {
   private final AtomicBoolean due = new AtomicBoolean();
 
   /**
-   * The node incarnation whose ZooKeeper session is watching for changes. Accessed only on the sequential executor.
+   * The node incarnation whose ZooKeeper session is watching for changes. Accessed only on the
+   * sequential executor.
    */
   private Optional<Incarnation> watchingIncarnation = Optional.empty();
 

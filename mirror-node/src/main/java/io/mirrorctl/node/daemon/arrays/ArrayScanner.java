@@ -260,7 +260,8 @@ public final class ArrayScanner {
   }
 
   /**
-   * Scans the disks and assembles the wanted arrays. If {@code wanted} is empty, this method assembles every array that it finds.
+   * Scans the disks and assembles the wanted arrays. If {@code wanted} is empty, this method
+   * assembles every array that it finds.
    */
   private DiskScanResult scan(Collection<WantedArray> wanted, BooleanSupplier unwanted)
       throws InterruptedException {
@@ -323,7 +324,8 @@ public final class ArrayScanner {
   }
 
   /**
-   * Tries a degraded start of an array that the node is waiting for. This method is called after the normal start has failed for the given reason.
+   * Tries a degraded start of an array that the node is waiting for. This method is called after
+   * the normal start has failed for the given reason.
    */
   private DiskScanResult.Entry startDegraded(
       AutoAssemblyDecision choice, NodeRequest.Assemble request, String reason) {

@@ -138,7 +138,8 @@ public final class ArrayStarter {
   }
 
   /**
-   * Opens the array's disks. If the request allows a start with missing members, this method skips any disk that cannot be opened.
+   * Opens the array's disks. If the request allows a start with missing members, this method skips
+   * any disk that cannot be opened.
    */
   private List<BlockDevice> open(
       NodeRequest.Assemble request, OpenDiskSet.Opener opener, List<String> notices)

@@ -91,7 +91,9 @@ public final class AutomaticReAddStarter {
     }
 
     /**
-     * Finds a member that the operator excluded when the array started. A disk does not count as excluded if the assembly searched for it without success. A disk that the assembly could not find has merely become available too late.
+     * Finds a member that the operator excluded when the array started. A disk does not count as
+     * excluded if the assembly searched for it without success. A disk that the assembly could not
+     * find has merely become available too late.
      */
     @Override
     public Optional<DiskId> findExcluded(DiskId disk) {
@@ -99,7 +101,9 @@ public final class AutomaticReAddStarter {
     }
 
     /**
-     * Searches for a disk under other names, unless the last search was too recent. The search finds a device that was renamed. A regular file that the configuration does not name is treated as a copy and ignored.
+     * Searches for a disk under other names, unless the last search was too recent. The search
+     * finds a device that was renamed. A regular file that the configuration does not name is
+     * treated as a copy and ignored.
      */
     private Optional<DiskId> searchIfDue(DiskId disk) {
       Long last = searchedAt.get(disk.uuid());

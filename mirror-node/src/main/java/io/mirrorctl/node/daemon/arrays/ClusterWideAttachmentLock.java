@@ -125,7 +125,8 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   }
 
   /**
-   * Notifies the lock's current client that another node is waiting. This method then requests the lock again, because the lock manager reports only one blocked request per grant.
+   * Notifies the lock's current client that another node is waiting. This method then requests the
+   * lock again, because the lock manager reports only one blocked request per grant.
    */
   private void onBlockingRequest() {
     Optional<Runnable> holder;

@@ -3,7 +3,8 @@ package io.mirrorctl.node.daemon.arrays;
 /** The rule that determines whether an array may start while members are missing. */
 enum DegradedStartMode {
   /**
-   * The options in the assemble request determine whether the array may start degraded. This mode applies to requests that an operator has typed or configured.
+   * The options in the assemble request determine whether the array may start degraded. This mode
+   * applies to requests that an operator has typed or configured.
    */
   AS_REQUESTED,
 

@@ -23,9 +23,7 @@ import java.util.UUID;
 public final class DegradedStartPolicy {
   private static final System.Logger LOG = System.getLogger(DegradedStartPolicy.class.getName());
 
-  /**
-   * How long the node waits for missing disks. The value matches the grace period of mdadm.
-   */
+  /** How long the node waits for missing disks. The value matches the grace period of mdadm. */
   static final Duration GRACE_PERIOD = Duration.ofSeconds(30);
 
   private final ScanConfig config;
@@ -45,7 +43,10 @@ public final class DegradedStartPolicy {
   }
 
   /**
-   * Casts this node's vote on which members are current, and returns whether a degraded start is due. Called after an array has failed to start. The node repeats the safety check during the degraded start, once it holds the array's {@code token} lock.
+   * Casts this node's vote on which members are current, and returns whether a degraded start is
+   * due. Called after an array has failed to start. The node repeats the safety check during the
+   * degraded start, once it holds the array's {@code token} lock.
+   *
    * @param sinceMillis when the node began to wait for the array
    * @throws IOException if the start is due but cannot be proven safe; the message gives the reason
    */

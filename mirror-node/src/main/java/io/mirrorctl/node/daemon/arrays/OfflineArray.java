@@ -72,9 +72,7 @@ public record OfflineArray(
     return new OfflineArray(reassembly, last, why, shared, true, sinceMillis);
   }
 
-  /**
-   * Returns the parameters for reassembling the array at the given time.
-   */
+  /** Returns the parameters for reassembling the array at the given time. */
   ReassemblyParameters reassembly(long nowMillis) {
     return nowMillis - sinceMillis < SPARES_MILLIS ? reassembly : reassembly.withoutSpares();
   }

@@ -36,7 +36,8 @@ import java.util.function.Supplier;
  */
 public final class PeerAddedDiskLocator {
   /**
-   * The time after which the announcement of a new disk expires. The value is several times the retry interval of the node that is adding the disk.
+   * The time after which the announcement of a new disk expires. The value is several times the
+   * retry interval of the node that is adding the disk.
    */
   private static final long STALE_MILLIS = Duration.ofSeconds(10).toMillis();
 
@@ -159,7 +160,9 @@ public final class PeerAddedDiskLocator {
   }
 
   /**
-   * Searches all block devices of the host for a new disk. A new disk's UUID was generated moments ago, so no copy of the disk can have that UUID. The search rejects a disk that was a member before, because copies of that disk may exist.
+   * Searches all block devices of the host for a new disk. A new disk's UUID was generated moments
+   * ago, so no copy of the disk can have that UUID. The search rejects a disk that was a member
+   * before, because copies of that disk may exist.
    */
   private Optional<String> onHost(DiskFinder.Announcement announcement) {
     if (!announcement.disk().startsWith("/dev/")) {

@@ -40,13 +40,12 @@ public final class RestartStateRecorder {
   private final EventFeed events;
   private final Env env;
 
-  /**
-   * The most recent warning for each array that has disks not covered by the configuration.
-   */
+  /** The most recent warning for each array that has disks not covered by the configuration. */
   private final Map<String, String> reportedGaps = new ConcurrentHashMap<>();
 
   /**
-   * The phaser that tracks pending writes. The phaser has one party for this recorder and one for each pending write.
+   * The phaser that tracks pending writes. The phaser has one party for this recorder and one for
+   * each pending write.
    */
   private final Phaser pendingWrites = new Phaser(1);
 
@@ -78,7 +77,8 @@ public final class RestartStateRecorder {
     } catch (TimeoutException e) {
       LOG.log(
           Level.WARNING,
-          "timed out while saving the list of each array''s disks; the saved list may be" + " out of date");
+          "timed out while saving the list of each array''s disks; the saved list may be"
+              + " out of date");
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
@@ -143,7 +143,9 @@ public final class RestartStateRecorder {
   }
 
   /**
-   * Returns all known names of the array's disks. The result contains the current names, the persistent names, and any kernel-assigned names from the assemble request. After a reboot, some of these names may refer to disks that the operator never chose for the array.
+   * Returns all known names of the array's disks. The result contains the current names, the
+   * persistent names, and any kernel-assigned names from the assemble request. After a reboot, some
+   * of these names may refer to disks that the operator never chose for the array.
    */
   private static ImmutableList<String> names(RunningArray array) {
     Set<String> names = new LinkedHashSet<>(array.usedDisks());
@@ -173,7 +175,8 @@ public final class RestartStateRecorder {
   }
 
   /**
-   * Describes what must be added to the configuration so that the node can find the array's current disks. Returns empty if nothing is missing.
+   * Describes what must be added to the configuration so that the node can find the array's current
+   * disks. Returns empty if nothing is missing.
    */
   Optional<String> gap(RunningArray array) {
     return startup.gap(array.name(), array.uuid(), array.usedDisks());

@@ -16,9 +16,12 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * A block device that represents an array of this node and remains valid even if the array goes offline. The device serves clients that keep running while the array is stopped.
+ * A block device that represents an array of this node and remains valid even if the array goes
+ * offline. The device serves clients that keep running while the array is stopped.
  *
- * <p>Failure: requests fail if the array is offline. If the array stopped with unflushed writes, those writes may not be on stable storage. After a stop with unflushed writes, the first {@link #flush} on the restarted array fails with {@link IoFailure#VOLATILE_LOSS}.
+ * <p>Failure: requests fail if the array is offline. If the array stopped with unflushed writes,
+ * those writes may not be on stable storage. After a stop with unflushed writes, the first {@link
+ * #flush} on the restarted array fails with {@link IoFailure#VOLATILE_LOSS}.
  */
 public abstract class RestartTolerantArrayDevice implements BlockDevice {
   private final UnflushedWriteTracker<RunningArray> unflushed =

@@ -150,7 +150,9 @@ public final class RunningArray {
   }
 
   /**
-   * Sets or clears the notice about a duplicate name. The notice tells the operator that another array in the cluster has the same name.
+   * Sets or clears the notice about a duplicate name. The notice tells the operator that another
+   * array in the cluster has the same name.
+   *
    * @return whether the notice has changed
    */
   boolean namesake(Optional<String> now) {

@@ -63,9 +63,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   /** The listeners that are called for each array before it becomes visible. */
   private final List<Consumer<RunningArray>> before = new CopyOnWriteArrayList<>();
 
-  /**
-   * Guards {@link #ended}, and every addition or removal in {@link #running} and {@link #away}.
-   */
+  /** Guards {@link #ended}, and every addition or removal in {@link #running} and {@link #away}. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private boolean ended;
@@ -161,9 +159,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
     return next.gap(array);
   }
 
-  /**
-   * Returns the member that is in use and has the given name in its array.
-   */
+  /** Returns the member that is in use and has the given name in its array. */
   public Optional<MeteredDisk> disk(String name) {
     return starter.disk(name);
   }
@@ -505,7 +501,8 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Stops an array. This method completes the pending NBD requests for the array, and then disconnects the NBD clients.
+   * Stops an array. This method completes the pending NBD requests for the array, and then
+   * disconnects the NBD clients.
    */
   public void stop(String name) throws IOException, InterruptedException {
     lock.lockInterruptibly();

@@ -42,7 +42,9 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
   private static final long OVERVIEW_TIMEOUT_MILLIS = 400;
 
   /**
-   * Returns the resync, rebuild or check that is running on the array. Work on another node is reported only if ZooKeeper responds in time. A computation of checksums is reported only if no other work is found.
+   * Returns the resync, rebuild or check that is running on the array. Work on another node is
+   * reported only if ZooKeeper responds in time. A computation of checksums is reported only if no
+   * other work is found.
    */
   public Optional<SyncState> sync(RunningArray array) {
     return sync(array, () -> syncElsewhere(array));
@@ -96,8 +98,8 @@ public record SlotOwnerLookup(String self, Optional<ClusterMembership> membershi
     return syncElsewhere(array, copier(array));
   }
 
-  private Optional<SyncState> syncElsewhere(RunningArray array, Future<Optional<ResyncLockHolder>> query)
-      throws IOException {
+  private Optional<SyncState> syncElsewhere(
+      RunningArray array, Future<Optional<ResyncLockHolder>> query) throws IOException {
     return Await.answer(query, QUERY_TIMEOUT, "determining which node is copying")
         .filter(copier -> copier.slot() != array.shared().orElseThrow().slot())
         .map(copier ->

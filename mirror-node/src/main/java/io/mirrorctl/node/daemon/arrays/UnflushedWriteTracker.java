@@ -20,7 +20,8 @@ final class UnflushedWriteTracker<T> {
   private long reported;
 
   /**
-   * The device whose write-loss counter was read most recently, or null if there is none. The field {@code ofCounted} holds the value that was read.
+   * The device whose write-loss counter was read most recently, or null if there is none. The field
+   * {@code ofCounted} holds the value that was read.
    */
   private T counted;
 

@@ -314,7 +314,8 @@ final class DiskCommands {
   }
 
   /**
-   * A callback that receives a disk. The callback takes ownership of the disk unless it throws an exception.
+   * A callback that receives a disk. The callback takes ownership of the disk unless it throws an
+   * exception.
    */
   private interface DiskConsumer {
     void take(BlockDevice disk) throws IOException;

@@ -264,7 +264,8 @@ public final class NodeRequestDispatcher {
   }
 
   /**
-   * Returns the node incarnations that are waiting to be declared dead. Each map value describes what must happen before the incarnation is declared dead.
+   * Returns the node incarnations that are waiting to be declared dead. Each map value describes
+   * what must happen before the incarnation is declared dead.
    */
   private Map<Long, String> dying() throws IOException {
     Map<Long, String> dying = new HashMap<>();

@@ -18,7 +18,10 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * The changes that can be applied only to a stopped array. A change sets either the bitmap type or the logical block size. The bitmap type determines which nodes may use the array. Clients rely on the logical block size. No other node uses the array during the change, and the array is reassembled afterwards.
+ * The changes that can be applied only to a stopped array. A change sets either the bitmap type or
+ * the logical block size. The bitmap type determines which nodes may use the array. Clients rely on
+ * the logical block size. No other node uses the array during the change, and the array is
+ * reassembled afterwards.
  *
  * <p>Threading: safe to call from any thread.
  */

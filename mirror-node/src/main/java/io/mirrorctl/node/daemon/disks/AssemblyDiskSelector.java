@@ -19,9 +19,14 @@ import java.util.UUID;
 import java.util.function.Predicate;
 
 /**
- * A selector that chooses the disks from which an array is started. This class also performs every check that can reject the chosen disks. Disk names only tell the selector where to search. A disk's name can change from boot to boot, and the configuration may not list replacement disks. The superblocks and the node's own records determine which disks are chosen. The selector neither opens nor changes any disk, and gets all its information from one {@link DiskCatalog.Survey}.
+ * A selector that chooses the disks from which an array is started. This class also performs every
+ * check that can reject the chosen disks. Disk names only tell the selector where to search. A
+ * disk's name can change from boot to boot, and the configuration may not list replacement disks.
+ * The superblocks and the node's own records determine which disks are chosen. The selector neither
+ * opens nor changes any disk, and gets all its information from one {@link DiskCatalog.Survey}.
  *
- * <p>The role and state of each selected disk are determined later, during assembly. The assembly rereads the disks at a point when no other node can change them.
+ * <p>The role and state of each selected disk are determined later, during assembly. The assembly
+ * rereads the disks at a point when no other node can change them.
  */
 public final class AssemblyDiskSelector {
   /** The prefix of a notice about a disk that is excluded when the array starts. */
@@ -51,9 +56,12 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Selects the disks. Problems with a selected disk are reported later, when the disk is opened and read.
+   * Selects the disks. Problems with a selected disk are reported later, when the disk is opened
+   * and read.
+   *
    * @param wanted the UUID of the array, if it is known
-   * @throws ArrayException if the disks belong to another array, or if missing disks require an operator's decision
+   * @throws ArrayException if the disks belong to another array, or if missing disks require an
+   *     operator's decision
    */
   static AssemblyDiskSelector of(
       NodeRequest.Assemble request, Optional<UUID> wanted, DiskCatalog.Survey look)
@@ -95,7 +103,12 @@ public final class AssemblyDiskSelector {
   // Step 1: identify the array.
 
   /**
-   * Identifies the requested array. This method prefers an array that has the requested name in its superblocks, or that last ran on this node under that name. If no array matches the name, this method falls back to the array on the named disks, because an array may be assembled under any name. This method does not fall back to the named disks if there is evidence that disk names have been swapped. The result is empty if the disks contain no array, or if they contain several arrays and none has the requested name.
+   * Identifies the requested array. This method prefers an array that has the requested name in its
+   * superblocks, or that last ran on this node under that name. If no array matches the name, this
+   * method falls back to the array on the named disks, because an array may be assembled under any
+   * name. This method does not fall back to the named disks if there is evidence that disk names
+   * have been swapped. The result is empty if the disks contain no array, or if they contain
+   * several arrays and none has the requested name.
    */
   private Optional<UUID> findArray() throws ArrayException {
     List<UUID> called = named.arraysNamed(name);
@@ -137,7 +150,9 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Detects whether the disks of the requested array have been renamed. This method looks up which array last ran on this node under the requested array name and disk names. If the array that it finds is now on other disks, this method returns that array's UUID.
+   * Detects whether the disks of the requested array have been renamed. This method looks up which
+   * array last ran on this node under the requested array name and disk names. If the array that it
+   * finds is now on other disks, this method returns that array's UUID.
    */
   private Optional<UUID> moved() throws ArrayException {
     Optional<LastKnownDisks.Last> last =
@@ -173,7 +188,8 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Returns whether the array's disks are still where they were last seen, and no newer array has taken the array's name.
+   * Returns whether the array's disks are still where they were last seen, and no newer array has
+   * taken the array's name.
    */
   private boolean isStillIntended(UUID array) {
     ScannedDiskSet there = visibleMembers(array);
@@ -224,9 +240,7 @@ public final class AssemblyDiskSelector {
         .map("this node has another array in use as %s"::formatted);
   }
 
-  /**
-   * Returns whether the startup entry refers to another array with the same name.
-   */
+  /** Returns whether the startup entry refers to another array with the same name. */
   private boolean hasAnother(StartupAssemblyList.Entry entry, UUID array) {
     List<UUID> own =
         look.at(entry).filter(found -> found.arrayName().equals(entry.name())).arrays();
@@ -234,7 +248,11 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Refuses to start an array under a name that belongs to a different array on the visible disks. A name conflict suggests that disk names have been swapped. As an exception, the start is allowed if the operator has substituted the array deliberately. A substitution counts as deliberate if the node knows the requested name and has never run this array under its original name.
+   * Refuses to start an array under a name that belongs to a different array on the visible disks.
+   * A name conflict suggests that disk names have been swapped. As an exception, the start is
+   * allowed if the operator has substituted the array deliberately. A substitution counts as
+   * deliberate if the node knows the requested name and has never run this array under its original
+   * name.
    */
   private void refuseIfRequestedNameExists(FoundMember only) throws ArrayException {
     if (look.last(name).isPresent() && last(only.arrayName(), only.array()).isEmpty()) {
@@ -276,7 +294,8 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Looks up this node's record of an array by name and UUID. Returns empty if this node has not recorded the array under the given name.
+   * Looks up this node's record of an array by name and UUID. Returns empty if this node has not
+   * recorded the array under the given name.
    */
   private Optional<LastKnownDisks.Last> last(String called, UUID array) {
     return look.last(called).filter(last -> last.array().equals(array));
@@ -334,7 +353,10 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Excludes disks that are copies of members. If the real member cannot be identified, all duplicates stay selected, and the assembly later refuses them. Assembly would overwrite a disk that holds an older state of a member. The operator must therefore name an outdated disk explicitly to use it.
+   * Excludes disks that are copies of members. If the real member cannot be identified, all
+   * duplicates stay selected, and the assembly later refuses them. Assembly would overwrite a disk
+   * that holds an older state of a member. The operator must therefore name an outdated disk
+   * explicitly to use it.
    */
   private void excludeCopies(List<String> noted) {
     ScannedDiskSet all = members;
@@ -360,7 +382,11 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Returns the additional members that the request did not name. A known disk is included if a member's superblock refers to it, directly or through other disks. A disk with a kernel-assigned name needs extra evidence of membership, because the name may refer to a different disk after a reboot. If the node knows the array, any disk of the host is a candidate.
+   * Returns the additional members that the request did not name. A known disk is included if a
+   * member's superblock refers to it, directly or through other disks. A disk with a
+   * kernel-assigned name needs extra evidence of membership, because the name may refer to a
+   * different disk after a reboot. If the node knows the array, any disk of the host is a
+   * candidate.
    */
   private ScannedDiskSet unnamedMembers(UUID array, boolean isWanted) {
     ScannedDiskSet known = look.known().ofArray(array);
@@ -395,7 +421,11 @@ public final class AssemblyDiskSelector {
   // Step 3: check whether the array may start from these disks.
 
   /**
-   * Refuses to start the array if all selected disks had been marked as failed on this node. A failed disk's own superblock does not show the failure, because nothing is written to a failed disk. Other nodes may have kept the array running with the failed disk as its only member. If the disk became the only member, its superblock records that change and lists no other disk as missing.
+   * Refuses to start the array if all selected disks had been marked as failed on this node. A
+   * failed disk's own superblock does not show the failure, because nothing is written to a failed
+   * disk. Other nodes may have kept the array running with the failed disk as its only member. If
+   * the disk became the only member, its superblock records that change and lists no other disk as
+   * missing.
    */
   private void refuseFailedMembers(UUID array) throws ArrayException {
     Optional<LastKnownDisks.Last> last = last(name, array).filter(of -> !of.holders().isEmpty());
@@ -427,7 +457,10 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Refuses to start the array if a named disk cannot be a member. The error message never recommends a disk that was replaced. Members that are merely missing are handled later, when the array is assembled.
+   * Refuses to start the array if a named disk cannot be a member. The error message never
+   * recommends a disk that was replaced. Members that are merely missing are handled later, when
+   * the array is assembled.
+   *
    * @param isOutdated whether the request names disks that no longer belong to the array
    */
   private void refuseMissing(List<ProbeResult> unfit, ScannedDiskSet atHand, boolean isOutdated)
@@ -489,7 +522,9 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Refuses to start the array if a selected disk cannot be opened and is newer than the other disks. The newer disk is open in another process, which may have used it to start the array.
+   * Refuses to start the array if a selected disk cannot be opened and is newer than the other
+   * disks. The newer disk is open in another process, which may have used it to start the array.
+   *
    * @param own the disk's superblock, read after the other disks were opened
    */
   public static void refuseNewer(IOException why, Optional<Superblock> own, List<Superblock> opened)

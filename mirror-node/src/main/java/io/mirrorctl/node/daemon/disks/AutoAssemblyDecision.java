@@ -21,7 +21,9 @@ import java.util.UUID;
 import java.util.stream.Stream;
 
 /**
- * A decision on whether to assemble an array automatically, based on the disks that a scan found. Making the decision has no side effects: no disk is read and no array is started.
+ * A decision on whether to assemble an array automatically, based on the disks that a scan found.
+ * Making the decision has no side effects: no disk is read and no array is started.
+ *
  * @param name the name of the array on this node
  * @param uuid the array's UUID, if it was found or is configured
  */

@@ -107,15 +107,14 @@ public record DiskCatalog(
     }
 
     /**
-     * Returns the members found on additional disks, which are in the same directories as the disks that were named.
+     * Returns the members found on additional disks, which are in the same directories as the disks
+     * that were named.
      */
     ScannedDiskSet beside() {
       return beside.get();
     }
 
-    /**
-     * Returns the members found on the disks that the given startup entry lists.
-     */
+    /** Returns the members found on the disks that the given startup entry lists. */
     ScannedDiskSet at(StartupAssemblyList.Entry entry) {
       return members(entry.disks());
     }

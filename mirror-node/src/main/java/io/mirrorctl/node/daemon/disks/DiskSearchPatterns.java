@@ -33,7 +33,8 @@ public final class DiskSearchPatterns {
   private static final Pattern SPECIAL = Pattern.compile("[*?\\[{\\\\]");
 
   /**
-   * The mask that extracts the file type from {@code st_mode}. The constant {@code BLOCK_DEVICE} is the file type of block devices.
+   * The mask that extracts the file type from {@code st_mode}. The constant {@code BLOCK_DEVICE} is
+   * the file type of block devices.
    */
   private static final int TYPE = 0xF000;
 
@@ -140,9 +141,7 @@ public final class DiskSearchPatterns {
     return List.copyOf(found.values());
   }
 
-  /**
-   * Returns whether any of the given names refers to the given disk.
-   */
+  /** Returns whether any of the given names refers to the given disk. */
   public static boolean isAmong(String disk, Collection<String> names) {
     return names.stream().map(DiskSearchPatterns::identity).anyMatch(identity(disk)::equals);
   }

@@ -54,7 +54,8 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
   }
 
   /**
-   * Discards this node's copy of an array's in-sync record. Without a copy, this node no longer confirms the in-sync record.
+   * Discards this node's copy of an array's in-sync record. Without a copy, this node no longer
+   * confirms the in-sync record.
    */
   public void discard(UUID array) {
     replace(array, Optional.empty());

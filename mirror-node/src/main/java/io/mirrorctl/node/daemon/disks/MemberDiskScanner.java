@@ -131,7 +131,9 @@ public final class MemberDiskScanner {
     }
 
     /**
-     * Returns whether this disk is older than the other disk, judging only by the write counters (traces) in their bitmap slots. Event counts are ignored, because a disk may miss the latest update in a crash.
+     * Returns whether this disk is older than the other disk, judging only by the write counters
+     * (traces) in their bitmap slots. Event counts are ignored, because a disk may miss the latest
+     * update in a crash.
      */
     boolean lacksWritesOf(FoundMember other) {
       return IntStream.range(0, Math.min(traces.size(), other.traces.size()))
@@ -204,7 +206,9 @@ public final class MemberDiskScanner {
   }
 
   /**
-   * Validates a disk pattern and returns its normalized form. The names of matching disks are normalized in the same way as the pattern.
+   * Validates a disk pattern and returns its normalized form. The names of matching disks are
+   * normalized in the same way as the pattern.
+   *
    * @throws IllegalArgumentException if the pattern cannot match any disk
    */
   public static String checkPattern(String pattern) {
@@ -225,7 +229,8 @@ public final class MemberDiskScanner {
     if (found.size() > 1) {
       LOG.log(
           Level.WARNING,
-          "the disks {0} all have the device UUID {1}, so none of them is used; exclude" + " the copies from the disks to scan",
+          "the disks {0} all have the device UUID {1}, so none of them is used; exclude"
+              + " the copies from the disks to scan",
           String.join(", ", found),
           MdUuid.format(device));
       return Optional.empty();
@@ -360,7 +365,8 @@ public final class MemberDiskScanner {
   }
 
   /**
-   * Reads the trace (write counter) of each bitmap slot. An unreadable counter is treated as absent, because an array can start without these counters.
+   * Reads the trace (write counter) of each bitmap slot. An unreadable counter is treated as
+   * absent, because an array can start without these counters.
    */
   private static ImmutableList<RollbackDetectionCounter> traces(
       BlockDevice device, MemberMetadata metadata) {

@@ -35,8 +35,12 @@ public record ReassemblyParameters(
   }
 
   /**
-   * Returns a request to reassemble the array from the disks that are currently readable and still belong to it. An unreadable disk is omitted if the superblocks of the other disks do not expect it to be present. This method blocks.
-   * @throws IOException if an unreadable disk is expected or was a spare; the message says why the disk cannot be read
+   * Returns a request to reassemble the array from the disks that are currently readable and still
+   * belong to it. An unreadable disk is omitted if the superblocks of the other disks do not expect
+   * it to be present. This method blocks.
+   *
+   * @throws IOException if an unreadable disk is expected or was a spare; the message says why the
+   *     disk cannot be read
    */
   public NodeRequest.Assemble now(MemberDiskScanner search) throws IOException {
     Map<UUID, String> there = new LinkedHashMap<>();

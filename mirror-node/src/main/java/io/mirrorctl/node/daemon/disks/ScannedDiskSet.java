@@ -189,7 +189,8 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns the array members that this set lacks and that the set {@code others} contains. A disk is omitted if several copies of it exist.
+   * Returns the array members that this set lacks and that the set {@code others} contains. A disk
+   * is omitted if several copies of it exist.
    */
   ScannedDiskSet missedAmong(ScannedDiskSet others) {
     Optional<Superblock> freshest = freshest();
@@ -205,7 +206,8 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   // Detection of copies
 
   /**
-   * Returns all disks that have the same device UUID as the given disk. The result includes the member itself, its copies, and the individual paths of a multipath device.
+   * Returns all disks that have the same device UUID as the given disk. The result includes the
+   * member itself, its copies, and the individual paths of a multipath device.
    */
   ScannedDiskSet twinsOf(FoundMember found) {
     return filter(one -> one.device().equals(found.device()));
@@ -216,7 +218,10 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns the original among disks with the same device UUID, or several disks if the original cannot be identified. The superblocks cannot show which disk is the original, because a copy may look newer after being used in a test.
+   * Returns the original among disks with the same device UUID, or several disks if the original
+   * cannot be identified. The superblocks cannot show which disk is the original, because a copy
+   * may look newer after being used in a test.
+   *
    * @param noted the names of the array's disks when it was last in use on this node
    */
   ScannedDiskSet originals(List<String> noted) {
@@ -254,7 +259,12 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns additional members that were not specified by name, for example because a reboot renamed the block devices. No operator has confirmed the additional disks, so this method returns only disks that are demonstrably originals and not copies. If a copy were mistaken for the original, the copy would be overwritten or served as if it were up to date. If all originals are gone and every one has a copy, this method mistakes the copies for the originals.
+   * Returns additional members that were not specified by name, for example because a reboot
+   * renamed the block devices. No operator has confirmed the additional disks, so this method
+   * returns only disks that are demonstrably originals and not copies. If a copy were mistaken for
+   * the original, the copy would be overwritten or served as if it were up to date. If all
+   * originals are gone and every one has a copy, this method mistakes the copies for the originals.
+   *
    * @param host the array's disks among the block devices of the host
    * @param noted see {@link #originals}
    */
@@ -275,7 +285,9 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns whether this set includes more local disks than the array had. An extra local disk belongs to a disk server on this host, and that server has not started yet. If the node opened the extra disk, the disk server could no longer open it.
+   * Returns whether this set includes more local disks than the array had. An extra local disk
+   * belongs to a disk server on this host, and that server has not started yet. If the node opened
+   * the extra disk, the disk server could no longer open it.
    */
   private boolean includesServedDisk(List<String> noted) {
     long served = noted.stream().filter(NbdUri::hasNbdScheme).count();

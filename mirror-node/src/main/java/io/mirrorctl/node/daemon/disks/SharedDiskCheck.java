@@ -8,7 +8,10 @@ import io.mirrorctl.node.answer.ExitCode;
 import java.util.List;
 
 /**
- * A check of whether several nodes can use a disk concurrently. Concurrent use requires that each node can read what the other nodes have written. An NBD server that advertises {@code NBD_FLAG_CAN_MULTI_CONN} guarantees consistent reads across connections. A server without {@code NBD_FLAG_CAN_MULTI_CONN} may keep a separate cache for each connection.
+ * A check of whether several nodes can use a disk concurrently. Concurrent use requires that each
+ * node can read what the other nodes have written. An NBD server that advertises {@code
+ * NBD_FLAG_CAN_MULTI_CONN} guarantees consistent reads across connections. A server without {@code
+ * NBD_FLAG_CAN_MULTI_CONN} may keep a separate cache for each connection.
  */
 public final class SharedDiskCheck {
   private SharedDiskCheck() {}

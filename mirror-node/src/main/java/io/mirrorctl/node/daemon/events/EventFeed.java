@@ -152,7 +152,8 @@ public final class EventFeed implements AutoCloseable {
       try {
         listener.accept(event);
       } catch (RuntimeException | Error e) {
-        LOG.log(Level.ERROR, "an event listener threw an exception for the event " + event.event(), e);
+        LOG.log(
+            Level.ERROR, "an event listener threw an exception for the event " + event.event(), e);
       }
     }
 

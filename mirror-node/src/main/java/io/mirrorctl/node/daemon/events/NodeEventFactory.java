@@ -21,7 +21,8 @@ public final class NodeEventFactory {
   private NodeEventFactory() {}
 
   /**
-   * The fields that all events share. The array name is empty if the event concerns the node itself.
+   * The fields that all events share. The array name is empty if the event concerns the node
+   * itself.
    */
   private record At(Instant time, String array) {
     NodeEvent plain(EventKind kind, String message) {
@@ -205,7 +206,8 @@ public final class NodeEventFactory {
   }
 
   /**
-   * Returns an event of the given kind for a problem. This overload is for problems that have their own kind of event.
+   * Returns an event of the given kind for a problem. This overload is for problems that have their
+   * own kind of event.
    */
   public static NodeEvent problem(Instant time, Problem problem, EventKind kind) {
     boolean aboutNode = problem.array().isEmpty();
@@ -219,9 +221,7 @@ public final class NodeEventFactory {
             problem.text());
   }
 
-  /**
-   * Returns the event that reports that a problem has been resolved.
-   */
+  /** Returns the event that reports that a problem has been resolved. */
   public static NodeEvent problemResolved(Instant time, Problem problem) {
     return new At(time, problem.array())
         .plain(

@@ -21,7 +21,9 @@ import java.util.stream.Stream;
 record ClusterHealthCheck(
     String self, ClusterSnapshot cluster, List<OfflineNode> away, boolean hasSharedArrays) {
   /**
-   * Returns the new snapshot. While a regroup (a membership change) pauses I/O, the result also includes the previous snapshot's dead nodes. A dead node leaves the view when the regroup starts, but is not recorded as lost until the regroup ends.
+   * Returns the new snapshot. While a regroup (a membership change) pauses I/O, the result also
+   * includes the previous snapshot's dead nodes. A dead node leaves the view when the regroup
+   * starts, but is not recorded as lost until the regroup ends.
    */
   static ClusterSnapshot withDepartingPeers(ClusterSnapshot now, Optional<ClusterSnapshot> before) {
     if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {
@@ -126,7 +128,9 @@ record ClusterHealthCheck(
   }
 
   /**
-   * Returns the peers that are being taken over or have been silent for too long. Silent peers are ignored while this node's own lease renewals are overdue. A node that cannot renew its lease cannot see the renewals of its peers either.
+   * Returns the peers that are being taken over or have been silent for too long. Silent peers are
+   * ignored while this node's own lease renewals are overdue. A node that cannot renew its lease
+   * cannot see the renewals of its peers either.
    */
   private Stream<ClusterSnapshot.Peer> unresponsivePeers() {
     boolean informed =

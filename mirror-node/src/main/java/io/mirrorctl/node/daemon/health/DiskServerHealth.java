@@ -50,7 +50,9 @@ public final class DiskServerHealth implements AutoCloseable {
         List.of(
             env.repeat("check the path of the disk", DiskPathCheckCache.INTERVAL, path::poll),
             env.repeat(
-                "check the health of the disk server", DiskPathCheckCache.INTERVAL, cycle::refresh));
+                "check the health of the disk server",
+                DiskPathCheckCache.INTERVAL,
+                cycle::refresh));
   }
 
   private boolean cycle() {

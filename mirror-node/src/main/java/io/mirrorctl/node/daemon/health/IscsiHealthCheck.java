@@ -23,7 +23,8 @@ record IscsiHealthCheck(
     List<TargetRegistry.HeadPath> paths,
     List<String> withoutAddress,
     Optional<IscsiHeadsStatus.Link> link) {
-  static final IscsiHealthCheck NONE = new IscsiHealthCheck(List.of(), List.of(), List.of(), Optional.empty());
+  static final IscsiHealthCheck NONE =
+      new IscsiHealthCheck(List.of(), List.of(), List.of(), Optional.empty());
 
   static IscsiHealthCheck of(IscsiFrontEnd iscsi) throws IOException {
     List<TargetStatus> targets = iscsi.list();

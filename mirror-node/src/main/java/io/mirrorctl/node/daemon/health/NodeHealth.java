@@ -31,9 +31,12 @@ import java.util.concurrent.Future;
 import java.util.stream.Stream;
 
 /**
- * The health model of a node. The model computes the one list of problems that appears in all status displays.
+ * The health model of a node. The model computes the one list of problems that appears in all
+ * status displays.
  *
- * <p>Each query reads the state of the arrays from memory, so the effect of a command is visible immediately. Checks that need a disk, a file system or ZooKeeper run in the background, in an {@link AsyncProbeResultCache}.
+ * <p>Each query reads the state of the arrays from memory, so the effect of a command is visible
+ * immediately. Checks that need a disk, a file system or ZooKeeper run in the background, in an
+ * {@link AsyncProbeResultCache}.
  *
  * <p>Threading: any thread.
  */
@@ -83,12 +86,17 @@ public final class NodeHealth implements AutoCloseable {
             () ->
                 membership.isPresent()
                     ? Optional.of(
-                        ClusterHealthCheck.withDepartingPeers(membership.get().snapshot(), cluster()))
+                        ClusterHealthCheck.withDepartingPeers(
+                            membership.get().snapshot(), cluster()))
                     : Optional.empty(),
             env);
     this.targets =
         new AsyncProbeResultCache<>(
-            "the iSCSI targets", IscsiHealthCheck.NONE, Duration.ZERO, () -> IscsiHealthCheck.of(iscsi), env);
+            "the iSCSI targets",
+            IscsiHealthCheck.NONE,
+            Duration.ZERO,
+            () -> IscsiHealthCheck.of(iscsi),
+            env);
     this.resources =
         new AsyncProbeResultCache<>(
             "free space and certificates",
@@ -196,7 +204,9 @@ public final class NodeHealth implements AutoCloseable {
   }
 
   /**
-   * Returns the outage state of an array that is still listed as running but cannot serve clients. The node normally takes an unusable array offline within moments, but takes longer if a disk hangs.
+   * Returns the outage state of an array that is still listed as running but cannot serve clients.
+   * The node normally takes an unusable array offline within moments, but takes longer if a disk
+   * hangs.
    */
   public Optional<String> outage(RunningArray array, Health health) {
     Instant settled = env.wallClock().instant().minusMillis(ArrayHealthChecker.STALL_MILLIS);

@@ -8,7 +8,8 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * A check that finds ZooKeeper servers that are not serving clients. The ZooKeeper client uses one server at a time, so it would not notice that the ensemble has lost its redundancy.
+ * A check that finds ZooKeeper servers that are not serving clients. The ZooKeeper client uses one
+ * server at a time, so it would not notice that the ensemble has lost its redundancy.
  *
  * <p>Threading: used by one thread at a time. The {@link #find} method blocks.
  */
@@ -50,7 +51,8 @@ final class ZooKeeperHealthCheck {
   }
 
   /**
-   * Returns the finding for a ZooKeeper server that is down. The outage is always treated as planned and gets a grace period, because a reboot cannot be distinguished from a failure.
+   * Returns the finding for a ZooKeeper server that is down. The outage is always treated as
+   * planned and gets a grace period, because a reboot cannot be distinguished from a failure.
    */
   private static HealthFinding down(String server) {
     return new HealthFinding(

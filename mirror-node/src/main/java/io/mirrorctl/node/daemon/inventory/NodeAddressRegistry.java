@@ -146,7 +146,11 @@ public final class NodeAddressRegistry {
           try {
             nodes.add(VersionedJsonCodec.decode(text, NodeRecord.class));
           } catch (IOException e) {
-            LOG.log(Level.WARNING, "ignoring the unreadable node address record /directory/{0}: {1}", name, e.getMessage());
+            LOG.log(
+                Level.WARNING,
+                "ignoring the unreadable node address record /directory/{0}: {1}",
+                name,
+                e.getMessage());
           }
         });
     return nodes;

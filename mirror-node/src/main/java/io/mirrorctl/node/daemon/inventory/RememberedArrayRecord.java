@@ -48,7 +48,9 @@ record RememberedArrayRecord(
   }
 
   /**
-   * Returns a copy that includes the array's current members. Once the array is no longer degraded, the copy omits the URLs of former disk servers. An unreachable disk server would delay every scan. Local paths are kept, because they differ between hosts.
+   * Returns a copy that includes the array's current members. Once the array is no longer degraded,
+   * the copy omits the URLs of former disk servers. An unreachable disk server would delay every
+   * scan. Local paths are kept, because they differ between hosts.
    */
   RememberedArrayRecord withDisksOf(RunningArray array) {
     if (!array.uuid().equals(uuid)) {

@@ -38,7 +38,13 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The component that serves the cluster's iSCSI targets on this node. This node serves a multi-head target (a target with a mode setting) jointly with the other nodes. A failover target (a target without a mode setting) is served by one node, while the other nodes stand by. The node that serves the failover targets holds the cluster lock named {@code head}. Another node acquires the {@code head} lock when this node has released it or can no longer write. This node counts as unable to write once it is out of the cluster and its lease has expired. If fencing is required, this node must also have been fenced.
+ * The component that serves the cluster's iSCSI targets on this node. This node serves a multi-head
+ * target (a target with a mode setting) jointly with the other nodes. A failover target (a target
+ * without a mode setting) is served by one node, while the other nodes stand by. The node that
+ * serves the failover targets holds the cluster lock named {@code head}. Another node acquires the
+ * {@code head} lock when this node has released it or can no longer write. This node counts as
+ * unable to write once it is out of the cluster and its lease has expired. If fencing is required,
+ * this node must also have been fenced.
  *
  * <p>Threading: each incarnation of the node has one thread for each kind of target.
  */
@@ -159,9 +165,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     end();
   }
 
-  /**
-   * The state and activity of this service for one incarnation of the node.
-   */
+  /** The state and activity of this service for one incarnation of the node. */
   private final class Term {
     private final ClusterNode node;
 
@@ -376,14 +380,17 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     }
 
     /**
-     * Returns whether this node is certain that no other node holds the lock. The result is true while this node's lease is valid according to its own clocks. The caller must have acquired the lock.
+     * Returns whether this node is certain that no other node holds the lock. The result is true
+     * while this node's lease is valid according to its own clocks. The caller must have acquired
+     * the lock.
      */
     private boolean isHead() {
       return node.lease().isPositive();
     }
 
     /**
-     * Serves the failover targets. Serving stops when this node can no longer be sure that it is the active head. The method returns after all initiator requests in flight have ended.
+     * Serves the failover targets. Serving stops when this node can no longer be sure that it is
+     * the active head. The method returns after all initiator requests in flight have ended.
      */
     private void serveAlone(ClusterLunAdmissionManager gates, IscsiTargetHandoverPolicy handover)
         throws IOException {
@@ -425,7 +432,8 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
           if (handover.isDue(targets.known().hasAllFailoverArrays())) {
             LOG.log(
                 Level.WARNING,
-                "node {0} can no longer access the array of a LUN, so it hands its iSCSI" + " targets over to another node",
+                "node {0} can no longer access the array of a LUN, so it hands its iSCSI"
+                    + " targets over to another node",
                 name);
             break;
           }

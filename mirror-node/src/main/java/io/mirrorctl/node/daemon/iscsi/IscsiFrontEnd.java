@@ -165,7 +165,8 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   }
 
   /**
-   * Creates the configured targets on a standalone node. In a cluster, the targets are created by the node that serves them (the head).
+   * Creates the configured targets on a standalone node. In a cluster, the targets are created by
+   * the node that serves them (the head).
    */
   @Override
   public void configure() throws IOException {
@@ -199,7 +200,9 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   }
 
   /**
-   * Returns the components that use the cluster, in dependency order. The target watcher starts before the arrays, so that NBD clients cannot write to an array that has meanwhile become a LUN.
+   * Returns the components that use the cluster, in dependency order. The target watcher starts
+   * before the arrays, so that NBD clients cannot write to an array that has meanwhile become a
+   * LUN.
    */
   public List<ClusterMembership.Tenant> tenantsAround(ClusterMembership.Tenant arrays) {
     ClusterIscsiTargetService last = head;

@@ -67,7 +67,9 @@ final class IscsiHeadEventReporter {
   }
 
   /**
-   * Reports the iSCSI heads that have no address of their own. A head is not reported again if the previous call also listed it. Call this method periodically with all heads that currently lack their own address.
+   * Reports the iSCSI heads that have no address of their own. A head is not reported again if the
+   * previous call also listed it. Call this method periodically with all heads that currently lack
+   * their own address.
    */
   void pollPaths(List<String> nodes) {
     for (String node : nodes) {

@@ -31,20 +31,17 @@ final class IscsiPortals implements Closeable {
   private final Set<Side> open = EnumSet.noneOf(Side.class);
   private volatile @Nullable IscsiServer server;
 
-  IscsiPortals(TargetConfig config, List<AddressRange> allowed, NodeTargetManager targets, Env env) {
+  IscsiPortals(
+      TargetConfig config, List<AddressRange> allowed, NodeTargetManager targets, Env env) {
     this.config = config;
     this.allowed = allowed;
     this.targets = targets;
     this.env = env;
   }
 
-  /**
-   * The kind of iSCSI target that the portals accept connections for.
-   */
+  /** The kind of iSCSI target that the portals accept connections for. */
   enum Side {
-    /**
-     * Failover targets, which are served by one node at a time.
-     */
+    /** Failover targets, which are served by one node at a time. */
     SINGLE,
     /** Targets that several nodes serve jointly. */
     JOINT
@@ -75,7 +72,10 @@ final class IscsiPortals implements Closeable {
   }
 
   /**
-   * Stops accepting initiators for one kind of target (failover or multi-head). If the portals are no longer needed, this method completes the commands in flight and disconnects all initiators. If the other kind of target still needs the portals, the sessions continue, and the caller must end them.
+   * Stops accepting initiators for one kind of target (failover or multi-head). If the portals are
+   * no longer needed, this method completes the commands in flight and disconnects all initiators.
+   * If the other kind of target still needs the portals, the sessions continue, and the caller must
+   * end them.
    */
   synchronized void close(Side side) throws IOException {
     if (open.remove(side) && open.isEmpty()) {

@@ -10,7 +10,11 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The policy that decides when the active iSCSI head hands its failover targets to a standby head. A handover is considered when the active head has lost an array. A standby head signals that it is ready by holding a shared lock. A standby head is ready when it runs all arrays of the failover targets. The active head steps down only if a standby head is ready. An array that no head can reach therefore causes no handover and does not disrupt the remaining LUNs.
+ * The policy that decides when the active iSCSI head hands its failover targets to a standby head.
+ * A handover is considered when the active head has lost an array. A standby head signals that it
+ * is ready by holding a shared lock. A standby head is ready when it runs all arrays of the
+ * failover targets. The active head steps down only if a standby head is ready. An array that no
+ * head can reach therefore causes no handover and does not disrupt the remaining LUNs.
  *
  * <p>Threading: confined to one thread. No method waits for ZooKeeper.
  */

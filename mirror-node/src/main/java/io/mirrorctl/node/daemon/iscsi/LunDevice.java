@@ -23,7 +23,8 @@ final class LunDevice extends RestartTolerantArrayDevice {
   private static final BlockSizes DEFAULT_BLOCK_SIZES = new BlockSizes(512, 4096, 32 << 20);
 
   /**
-   * How long the device waits for an array that has not been found yet. The wait is needed because disks can become available after their node has started.
+   * How long the device waits for an array that has not been found yet. The wait is needed because
+   * disks can become available after their node has started.
    */
   private static final long DISK_WAIT_MILLIS = 30_000;
 
@@ -42,9 +43,12 @@ final class LunDevice extends RestartTolerantArrayDevice {
   private volatile boolean closed;
 
   /**
-   * Creates the device. The device tests {@code isFit} and {@code isWhole} before it starts using an array. The tests are not repeated while the array remains in use.
+   * Creates the device. The device tests {@code isFit} and {@code isWhole} before it starts using
+   * an array. The tests are not repeated while the array remains in use.
+   *
    * @param isFit whether the LUN may use an array
-   * @param isWhole whether the array is safe from late I/O by dead nodes; a false result is temporary
+   * @param isWhole whether the array is safe from late I/O by dead nodes; a false result is
+   *     temporary
    * @param end called when this device is closed
    */
   LunDevice(

@@ -6,7 +6,12 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
- * A tracker for the number of requests in flight and the age of the oldest one. The tracker groups requests by start time into two generations, an older and a newer one. With this grouping, tracking a request takes only two counter updates and no lock. A new generation begins only when all requests of the older generation have completed. Every request of the older generation started before the newer generation began. A request of the older generation is therefore at least as old as the newer generation itself.
+ * A tracker for the number of requests in flight and the age of the oldest one. The tracker groups
+ * requests by start time into two generations, an older and a newer one. With this grouping,
+ * tracking a request takes only two counter updates and no lock. A new generation begins only when
+ * all requests of the older generation have completed. Every request of the older generation
+ * started before the newer generation began. A request of the older generation is therefore at
+ * least as old as the newer generation itself.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -66,9 +71,7 @@ public final class InFlightRequests {
     return Optional.of(new Oldest(all, TimeUnit.NANOSECONDS.toMillis(nanos)));
   }
 
-  /**
-   * Returns a lower bound on the age of the oldest request, or 0 if no request is in flight.
-   */
+  /** Returns a lower bound on the age of the oldest request, or 0 if no request is in flight. */
   public long oldestMillis() {
     return oldest().map(Oldest::atLeastMillis).orElse(0L);
   }

@@ -177,7 +177,8 @@ public final class LunWriteProtection {
   }
 
   /**
-   * Claims an array that another node has mapped as a LUN; see {@link io.mirrorctl.node.targets.LunArrayProvider#claimElsewhere}.
+   * Claims an array that another node has mapped as a LUN; see {@link
+   * io.mirrorctl.node.targets.LunArrayProvider#claimElsewhere}.
    */
   public List<String> claimElsewhere(UUID array) {
     lock.lock();

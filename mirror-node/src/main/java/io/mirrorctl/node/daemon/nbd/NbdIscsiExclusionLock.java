@@ -55,9 +55,7 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   @GuardedBy("state")
   private int writers;
 
-  /**
-   * Whether this node knows that the array is exported as a LUN.
-   */
+  /** Whether this node knows that the array is exported as a LUN. */
   @GuardedBy("state")
   private boolean isLun;
 
@@ -114,7 +112,9 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   }
 
   /**
-   * Waits for the answer to a client's request for write access. The answer is NO only if this node knows that the array is a LUN. A protected read (PR) lock on another node does not prove that the array is a LUN. The lock's holder may have died or may fail to create the LUN.
+   * Waits for the answer to a client's request for write access. The answer is NO only if this node
+   * knows that the array is a LUN. A protected read (PR) lock on another node does not prove that
+   * the array is a LUN. The lock's holder may have died or may fail to create the LUN.
    */
   private Answer answer(Duration patience) throws InterruptedException {
     long left = patience.toNanos();
@@ -264,7 +264,8 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   }
 
   /**
-   * Requests the next lock conversion. The lock is always converted to NL first, and only then to the new mode. Two nodes that converted directly between modes could deadlock.
+   * Requests the next lock conversion. The lock is always converted to NL first, and only then to
+   * the new mode. Two nodes that converted directly between modes could deadlock.
    */
   @GuardedBy("state")
   private void proceed() {

@@ -42,7 +42,8 @@ public final class DiskServer implements Closeable {
   private static final Path BOOT = Path.of("/proc/sys/kernel/random/boot_id");
 
   /**
-   * How long to wait for the remaining requests of a fenced node. The drain timeout is shorter than a client's handshake timeout.
+   * How long to wait for the remaining requests of a fenced node. The drain timeout is shorter than
+   * a client's handshake timeout.
    */
   private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(5);
 

@@ -16,7 +16,9 @@ public final class JavaCommandLine {
   public static final String SERIAL = "-XX:+UseSerialGC";
 
   /**
-   * The JVM options for a process that retains at most 32 MiB of write data. A small young generation works as well as a large one, because all objects except the write data live for only one request.
+   * The JVM options for a process that retains at most 32 MiB of write data. A small young
+   * generation works as well as a large one, because all objects except the write data live for
+   * only one request.
    */
   public static final ImmutableList<String> SMALL_HEAP_OPTIONS =
       ImmutableList.of(

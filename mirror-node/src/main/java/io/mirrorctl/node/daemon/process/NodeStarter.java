@@ -31,7 +31,8 @@ final class NodeStarter {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
   /**
-   * The time after which no new attempt begins, in milliseconds since startup began. The last attempt takes at most one more minute to join the cluster or fail.
+   * The time after which no new attempt begins, in milliseconds since startup began. The last
+   * attempt takes at most one more minute to join the cluster or fail.
    */
   private static final long LAST_TRY_MILLIS = 60_000;
 

@@ -11,7 +11,8 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * A cache for the result of a slow lookup, intended for callers that must not wait long. Lookups run on demand, one at a time. If a lookup takes too long, the caller gets the previous result.
+ * A cache for the result of a slow lookup, intended for callers that must not wait long. Lookups
+ * run on demand, one at a time. If a lookup takes too long, the caller gets the previous result.
  *
  * <p>Threading: thread-safe.
  */

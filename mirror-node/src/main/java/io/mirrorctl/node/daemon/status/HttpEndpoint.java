@@ -32,9 +32,16 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A read-only HTTP server that reports the status of a process. The path {@code /metrics} serves Prometheus metrics, and {@code /} serves a status page for browsers. The path {@code /health} shows that the process responds. The path {@code /ready} shows whether the process is doing everything that it is configured to do.
+ * A read-only HTTP server that reports the status of a process. The path {@code /metrics} serves
+ * Prometheus metrics, and {@code /} serves a status page for browsers. The path {@code /health}
+ * shows that the process responds. The path {@code /ready} shows whether the process is doing
+ * everything that it is configured to do.
  *
- * <p>At most {@value #MAX_CONNECTIONS} connections are open. At the connection limit, the server makes room by closing the oldest connection that is waiting for its client. Idle or streaming clients therefore cannot lock out other clients. The JDK's own HTTP server can only reject new connections at its limit. A client has {@value #LIMIT_SECONDS} s after connecting to send its request, and the same time to read the response.
+ * <p>At most {@value #MAX_CONNECTIONS} connections are open. At the connection limit, the server
+ * makes room by closing the oldest connection that is waiting for its client. Idle or streaming
+ * clients therefore cannot lock out other clients. The JDK's own HTTP server can only reject new
+ * connections at its limit. A client has {@value #LIMIT_SECONDS} s after connecting to send its
+ * request, and the same time to read the response.
  *
  * <p>Threading: thread-safe; each connection runs on its own thread from {@link Env#io}.
  */

@@ -108,7 +108,8 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   /** Records that the node is now serving, and starts the periodic checks. */
   public void start() {
     health.start();
-    pathChecks = env.repeat("check the paths of members", DiskPathCheckCache.INTERVAL, this::checkPaths);
+    pathChecks =
+        env.repeat("check the paths of members", DiskPathCheckCache.INTERVAL, this::checkPaths);
     serves = true;
   }
 

@@ -65,7 +65,8 @@ record NodeWaitChainBuilder(BlockedIoStateSnapshot seen) {
   }
 
   /**
-   * Explains why this node's I/O is paused, as an entry for the report of {@code mirrorctl why}. Returns empty if the I/O is not paused.
+   * Explains why this node's I/O is paused, as an entry for the report of {@code mirrorctl why}.
+   * Returns empty if the I/O is not paused.
    */
   private Optional<BlockedOperation> hold(ClusterSnapshot cluster) {
     return cluster

@@ -50,7 +50,9 @@ final class WaitChainBuilder {
   }
 
   /**
-   * Returns whether the node has no valid lease. While the node has no lease, even very short waits are reported. A long outage can look like a short wait, because a new wait begins whenever the node halts or rejoins.
+   * Returns whether the node has no valid lease. While the node has no lease, even very short waits
+   * are reported. A long outage can look like a short wait, because a new wait begins whenever the
+   * node halts or rejoins.
    */
   private boolean isWithoutLease() {
     return seen.cluster()
@@ -61,7 +63,8 @@ final class WaitChainBuilder {
   }
 
   /**
-   * Removes a blocked operation from the list if an earlier entry already names that operation as a cause.
+   * Removes a blocked operation from the list if an earlier entry already names that operation as a
+   * cause.
    */
   private static List<BlockedOperation> withoutDuplicates(List<BlockedOperation> all) {
     List<BlockedOperation> kept = new ArrayList<>();
@@ -83,7 +86,8 @@ final class WaitChainBuilder {
   }
 
   /**
-   * Returns whether a node-wide problem ({@code waiter}) duplicates an entry that is already reported for an array ({@code before}).
+   * Returns whether a node-wide problem ({@code waiter}) duplicates an entry that is already
+   * reported for an array ({@code before}).
    */
   private static boolean isReportedForArray(BlockedOperation waiter, BlockedOperation before) {
     return !before.array().equals(waiter.array()) && isSame(waiter, before);

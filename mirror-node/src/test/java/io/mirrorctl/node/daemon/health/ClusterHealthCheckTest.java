@@ -42,7 +42,10 @@ class ClusterHealthCheckTest {
             look(Optional.of(new ClusterSnapshot.Hold(HoldCause.REGROUP, 6000))),
             Optional.of(silent));
     assertThat(find(regroup)).containsExactly("takeover-pending n2", "io-stalled n1");
-    assertThat(find(ClusterHealthCheck.withDepartingPeers(look(Optional.empty()), Optional.of(regroup))))
+    assertThat(
+            find(
+                ClusterHealthCheck.withDepartingPeers(
+                    look(Optional.empty()), Optional.of(regroup))))
         .isEmpty();
   }
 }

@@ -57,9 +57,7 @@ public final class AssembledArrayState {
 
   private final boolean bitmapLost;
 
-  /**
-   * Whether the array had a lockless bitmap that is being replaced by an internal bitmap.
-   */
+  /** Whether the array had a lockless bitmap that is being replaced by an internal bitmap. */
   private final boolean wasLockless;
 
   private AssembledArrayState(
@@ -175,7 +173,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Refuses an on-disk layout that is ambiguous. A layout is also refused if writing to the array would damage metadata from a newer program.
+   * Refuses an on-disk layout that is ambiguous. A layout is also refused if writing to the array
+   * would damage metadata from a newer program.
    */
   private static void checkSupported(AssemblyPlan plan, BitmapKind kind, boolean readOnly)
       throws ArrayException {
@@ -225,7 +224,9 @@ public final class AssembledArrayState {
     }
     if (kind == BitmapKind.CLUSTERED && !readOnly && headerOnDisk(plan) == null) {
       throw ArrayException.failed(
-          "the number of bitmap slots is unknown, because no in-sync member has a" + " readable bitmap header; use --readonly to assemble the array without its" + " bitmap");
+          "the number of bitmap slots is unknown, because no in-sync member has a"
+              + " readable bitmap header; use --readonly to assemble the array without its"
+              + " bitmap");
     }
   }
 
@@ -255,7 +256,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns whether the disk has a bitmap that its superblock does not mention. A bitmap is left unrecorded if a node dies before it updates the superblock.
+   * Returns whether the disk has a bitmap that its superblock does not mention. A bitmap is left
+   * unrecorded if a node dies before it updates the superblock.
    */
   private static boolean hasUnrecordedBitmap(CandidateDisk candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
@@ -285,7 +287,9 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns the bitmap header of slot 0 from an in-sync member, or null. The returned events_cleared is the maximum over all slots of all in-sync members. The maximum is used because a bit counts as cleared if any node has cleared it.
+   * Returns the bitmap header of slot 0 from an in-sync member, or null. The returned
+   * events_cleared is the maximum over all slots of all in-sync members. The maximum is used
+   * because a bit counts as cleared if any node has cleared it.
    */
   private static BitmapHeader headerOnDisk(AssemblyPlan plan) {
     BitmapHeader first = null;
@@ -355,7 +359,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns a chunk size with which a recreated bitmap fits into the old bitmap's space. A bitmap that exists only in memory uses this chunk size too.
+   * Returns a chunk size with which a recreated bitmap fits into the old bitmap's space. A bitmap
+   * that exists only in memory uses this chunk size too.
    */
   private static long chunkThatFits(AssemblyPlan plan) {
     Superblock freshest = plan.freshest();
@@ -459,7 +464,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns whether any disk needs a rebuild although its own superblock looks current. For example, a disk may have been rolled back to a snapshot.
+   * Returns whether any disk needs a rebuild although its own superblock looks current. For
+   * example, a disk may have been rolled back to a snapshot.
    */
   public boolean isAnyOlder() {
     return isAnyOlder;
@@ -485,7 +491,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Loads this node's bitmap slots, and treats a bit as set if it is set on any in-sync member. If the array has no bitmap, everything from resync_offset onward is marked as needing a resync.
+   * Loads this node's bitmap slots, and treats a bit as set if it is set on any in-sync member. If
+   * the array has no bitmap, everything from resync_offset onward is marked as needing a resync.
    */
   public void loadBits(WriteIntentBitmap bitmap) throws IOException {
     if (kind == BitmapKind.NONE) {
@@ -548,7 +555,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns the header of a slot from an in-sync member. If no in-sync member has a readable header for the slot, the result is derived from the header of slot 0.
+   * Returns the header of a slot from an in-sync member. If no in-sync member has a readable header
+   * for the slot, the result is derived from the header of slot 0.
    */
   private BitmapHeader headerOf(int slot) {
     for (AssemblyPlan.Placed place : plan.placed()) {

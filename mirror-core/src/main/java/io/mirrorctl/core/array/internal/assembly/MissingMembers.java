@@ -94,7 +94,10 @@ public record MissingMembers(
   }
 
   /**
-   * Returns whether the array has several roles and all of them are held by in-sync members. Replacement disks are not counted. If all roles are in sync, the array cannot have kept running on a missing disk without these members. The array records every removal in the superblocks of the remaining members, and never removes its last in-sync member.
+   * Returns whether the array has several roles and all of them are held by in-sync members.
+   * Replacement disks are not counted. If all roles are in sync, the array cannot have kept running
+   * on a missing disk without these members. The array records every removal in the superblocks of
+   * the remaining members, and never removes its last in-sync member.
    */
   private boolean areAllRolesInSync() {
     long held =
@@ -107,9 +110,7 @@ public record MissingMembers(
     return held > 1 && held == freshest.raidDisks();
   }
 
-  /**
-   * Describes each available disk that has been replaced by a disk that is now missing.
-   */
+  /** Describes each available disk that has been replaced by a disk that is now missing. */
   private List<String> replaced() {
     List<String> replaced = new ArrayList<>();
     for (Placed place : placed) {
@@ -125,7 +126,9 @@ public record MissingMembers(
   }
 
   /**
-   * Returns an available member whose replacement disk is missing. The missing disk may already have replaced the member completely. The old member's own superblock would not show that the replacement had finished.
+   * Returns an available member whose replacement disk is missing. The missing disk may already
+   * have replaced the member completely. The old member's own superblock would not show that the
+   * replacement had finished.
    */
   private Optional<Placed> replacing() {
     return placed.stream()

@@ -14,16 +14,20 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * A detector for disks that were rolled back to an older state, such as a snapshot. Event counts do not reveal every rollback, because they increase only when the array starts and stops. The detector therefore compares each bitmap slot's trace, a counter that advances while the array is written ({@link RollbackDetectionCounter}).
+ * A detector for disks that were rolled back to an older state, such as a snapshot. Event counts do
+ * not reveal every rollback, because they increase only when the array starts and stops. The
+ * detector therefore compares each bitmap slot's trace, a counter that advances while the array is
+ * written ({@link RollbackDetectionCounter}).
  *
- * <p>The detector misses a rollback if the restored state dates from the interval between the last trace update and a crash. That interval lasts at most 5 s. The chunks written in that interval are dirty and are resynced, but newer writes to those chunks may be lost. An array without a bitmap has no traces.
+ * <p>The detector misses a rollback if the restored state dates from the interval between the last
+ * trace update and a crash. That interval lasts at most 5 s. The chunks written in that interval
+ * are dirty and are resynced, but newer writes to those chunks may be lost. An array without a
+ * bitmap has no traces.
  */
 public final class RollbackDetection {
   private final Map<CandidateDisk, List<RollbackDetectionCounter>> bySlot = new HashMap<>();
 
-  /**
-   * Reads the rollback-detection counters (traces) of all bitmap slots on the given disks.
-   */
+  /** Reads the rollback-detection counters (traces) of all bitmap slots on the given disks. */
   public static RollbackDetection read(List<CandidateDisk> candidates) throws IOException {
     RollbackDetection traces = new RollbackDetection();
     for (CandidateDisk candidate : candidates) {
@@ -57,7 +61,8 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns the highest rollback counter (trace) that any disk stores for a slot. Continuing from the highest counter ensures that no value is reused.
+   * Returns the highest rollback counter (trace) that any disk stores for a slot. Continuing from
+   * the highest counter ensures that no value is reused.
    */
   RollbackDetectionCounter last(int slot) {
     return bySlot.values().stream()
@@ -134,7 +139,8 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns whether a current member's bitmap covers every chunk that differs on the older disk. The bitmap covers the changed chunks as long as all their bits are still set.
+   * Returns whether a current member's bitmap covers every chunk that differs on the older disk.
+   * The bitmap covers the changed chunks as long as all their bits are still set.
    */
   private boolean isCovered(CandidateDisk older, CandidateDisk current) {
     List<RollbackDetectionCounter> own = bySlot.get(older);

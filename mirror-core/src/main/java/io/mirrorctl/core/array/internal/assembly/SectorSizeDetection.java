@@ -45,7 +45,12 @@ final class SectorSizeDetection {
   /**
    * Infers the sector size that clients have seen so far, for an array that records no sector size.
    *
-   * <p>Linux gives an array the largest sector size of its members. Earlier releases of mirrorctl used the members' largest sector size for clustered arrays, and 512 bytes for all other arrays. A superblock timestamp with microseconds identifies an earlier mirrorctl release, because Linux and mdadm store whole seconds. If both Linux and an earlier mirrorctl release have used the array, the sector size stays at 512 bytes.
+   * <p>Linux gives an array the largest sector size of its members. Earlier releases of mirrorctl
+   * used the members' largest sector size for clustered arrays, and 512 bytes for all other arrays.
+   * A superblock timestamp with microseconds identifies an earlier mirrorctl release, because Linux
+   * and mdadm store whole seconds. If both Linux and an earlier mirrorctl release have used the
+   * array, the sector size stays at 512 bytes.
+   *
    * @param trace the latest trace (rollback detection counter) in the array's bitmap
    */
   static SectorSize infer(AssemblyPlan plan, BitmapKind kind, RollbackDetectionCounter trace) {

@@ -16,7 +16,12 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The recovery step that replays interrupted atomic writes after a crash. The replay runs when an array starts and no other node is using the array. Since the crash, the array may have been used by a program that does not support atomic writes. A program without atomic write support may have written newer data to the same ranges, or stored ordinary data in the redo area. If a program without that support has used the array, this class replays nothing and reports any partly applied write.
+ * The recovery step that replays interrupted atomic writes after a crash. The replay runs when an
+ * array starts and no other node is using the array. Since the crash, the array may have been used
+ * by a program that does not support atomic writes. A program without atomic write support may have
+ * written newer data to the same ranges, or stored ordinary data in the redo area. If a program
+ * without that support has used the array, this class replays nothing and reports any partly
+ * applied write.
  */
 public final class AtomicWriteCrashRecovery {
   private final RedoAreaReservation redo;
@@ -42,7 +47,8 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Returns the interrupted atomic writes that cannot be completed because the array is read-only. Reads must return the data of these writes instead of the data on the members.
+   * Returns the interrupted atomic writes that cannot be completed because the array is read-only.
+   * Reads must return the data of these writes instead of the data on the members.
    */
   public List<InterruptedWrite> interruptedWrites() {
     return interruptedWrites;
@@ -142,7 +148,8 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Returns whether the redo area can be used. If the redo area is unusable, this node makes its space accessible to clients, and so do nodes that join later.
+   * Returns whether the redo area can be used. If the redo area is unusable, this node makes its
+   * space accessible to clients, and so do nodes that join later.
    */
   private boolean isReady(RedoArea area) throws IOException {
     boolean ready = areCleared(area) && isLargeEnough(area);
@@ -181,7 +188,9 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Reclaims the redo area after another program has used the array and treated the area as ordinary data. If the redo area is empty, it is reserved again. If the redo area contains data, it becomes visible to clients as part of the array.
+   * Reclaims the redo area after another program has used the array and treated the area as
+   * ordinary data. If the redo area is empty, it is reserved again. If the redo area contains data,
+   * it becomes visible to clients as part of the array.
    */
   private void reclaimArea() throws IOException {
     Optional<RedoArea> empty;

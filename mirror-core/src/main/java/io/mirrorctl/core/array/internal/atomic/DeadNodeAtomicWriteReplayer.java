@@ -15,7 +15,10 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The takeover step that completes the atomic writes of dead nodes while other nodes keep using the array. This class never waits for another node, because each interrupted write blocks its range until it is completed. An operation that would have to wait fails instead, and the caller retries it.
+ * The takeover step that completes the atomic writes of dead nodes while other nodes keep using the
+ * array. This class never waits for another node, because each interrupted write blocks its range
+ * until it is completed. An operation that would have to wait fails instead, and the caller retries
+ * it.
  */
 public final class DeadNodeAtomicWriteReplayer {
   private final RangeLock ranges;
@@ -69,7 +72,9 @@ public final class DeadNodeAtomicWriteReplayer {
   }
 
   /**
-   * Fails if another node is copying the range. The caller holds the token (the array's cluster-wide change lock). Waiting for the copy could deadlock, because the copying node may need the lock that the caller holds.
+   * Fails if another node is copying the range. The caller holds the token (the array's
+   * cluster-wide change lock). Waiting for the copy could deadlock, because the copying node may
+   * need the lock that the caller holds.
    */
   private void checkNotCopied(SectorRange range) throws DeviceException {
     for (List<SectorRange> windows : suspended.windows().values()) {

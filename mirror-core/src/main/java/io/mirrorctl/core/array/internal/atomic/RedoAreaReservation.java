@@ -21,9 +21,13 @@ import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
- * The reservation of an array's {@link RedoArea}, which occupies the end of the array and is hidden from clients.
+ * The reservation of an array's {@link RedoArea}, which occupies the end of the array and is hidden
+ * from clients.
  *
- * <p>A superblock flag records that the array was last written by a program that maintains the redo area. The area's content is valid as long as the flag is set. Every program updates the superblocks before writing data. If the flag is still set, all programs that have written to the array must therefore support the redo area.
+ * <p>A superblock flag records that the array was last written by a program that maintains the redo
+ * area. The area's content is valid as long as the flag is set. Every program updates the
+ * superblocks before writing data. If the flag is still set, all programs that have written to the
+ * array must therefore support the redo area.
  */
 public final class RedoAreaReservation {
   private static final System.Logger LOG = System.getLogger(RedoAreaReservation.class.getName());
@@ -42,9 +46,7 @@ public final class RedoAreaReservation {
   private final UUID uuid;
   private volatile Optional<RedoArea> area = Optional.empty();
 
-  /**
-   * Whether the redo area is usable, which means that records written to it are valid.
-   */
+  /** Whether the redo area is usable, which means that records written to it are valid. */
   private volatile boolean usable;
 
   public RedoAreaReservation(
@@ -160,7 +162,9 @@ public final class RedoAreaReservation {
   }
 
   /**
-   * Fills the redo area with zeroes if this is the last node that uses the array. Must be called after clients have stopped writing. The zeroes show later that the area holds no client data, even if another program has used the array since this call.
+   * Fills the redo area with zeroes if this is the last node that uses the array. Must be called
+   * after clients have stopped writing. The zeroes show later that the area holds no client data,
+   * even if another program has used the array since this call.
    */
   public void zeroIfLastUser() {
     boolean isLast = cluster.otherSlots().isEmpty() && cluster.deaths() >= 0;
@@ -196,7 +200,8 @@ public final class RedoAreaReservation {
       return;
     }
     if (area.isPresent()) {
-      throw ArrayException.failed("atomic writes have failed on this array; stop the array and assemble it again");
+      throw ArrayException.failed(
+          "atomic writes have failed on this array; stop the array and assemble it again");
     }
     if (!cluster.ordersRequests()) {
       throw ArrayException.failed(

@@ -84,7 +84,9 @@ final class RedoSlot {
   }
 
   /**
-   * Copies the redo record to all members, and then passes the stored write to the handler, as {@link #read} does. A replay needs the record on every member, because a member with the only copy could fail during the replay.
+   * Copies the redo record to all members, and then passes the stored write to the handler, as
+   * {@link #read} does. A replay needs the record on every member, because a member with the only
+   * copy could fail during the replay.
    */
   void readForAll(WriteHandler use) throws IOException {
     read(use, true);
@@ -115,9 +117,7 @@ final class RedoSlot {
     }
   }
 
-  /**
-   * Clears this slot durably on all members, regardless of its previous contents.
-   */
+  /** Clears this slot durably on all members, regardless of its previous contents. */
   void clear() throws IOException {
     data.continueWrite(area.place(number), ZEROES.duplicate());
   }

@@ -39,11 +39,18 @@ import java.util.function.Consumer;
 import java.util.stream.IntStream;
 
 /**
- * The manager that turns an array's checksums on and off. Checksums identify the correct copy when the members differ; see docs/protocols/checksums.md.
+ * The manager that turns an array's checksums on and off. Checksums identify the correct copy when
+ * the members differ; see docs/protocols/checksums.md.
  *
- * <p>A label, stored after the array's data, records that checksums are enabled. Each superblock states whether the program that wrote it maintains checksums. The checksums are valid as long as the superblocks of all in-sync members declare checksum support. Linux and earlier releases rewrite the superblocks before they write data. Using the array with Linux or an earlier release therefore invalidates the checksums, and they are recomputed afterwards.
+ * <p>A label, stored after the array's data, records that checksums are enabled. Each superblock
+ * states whether the program that wrote it maintains checksums. The checksums are valid as long as
+ * the superblocks of all in-sync members declare checksum support. Linux and earlier releases
+ * rewrite the superblocks before they write data. Using the array with Linux or an earlier release
+ * therefore invalidates the checksums, and they are recomputed afterwards.
  *
- * <p>Threading: any thread. While a thread turns checksums on or off, it locks the whole array and holds the resync permit (the exclusive right to copy data). Other nodes apply the change with {@link #applyPeerChange} while their I/O is paused.
+ * <p>Threading: any thread. While a thread turns checksums on or off, it locks the whole array and
+ * holds the resync permit (the exclusive right to copy data). Other nodes apply the change with
+ * {@link #applyPeerChange} while their I/O is paused.
  */
 public final class ArrayChecksums implements PeerChecksumRequestHandler {
   private static final SectorRange WHOLE_ARRAY = new SectorRange(0, Long.MAX_VALUE);
@@ -70,9 +77,7 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
   private volatile Optional<ChecksumSubsystem> kept = Optional.empty();
   private volatile Verify verify = Verify.CACHED;
 
-  /**
-   * Whether the checksum label must be read again because another node has proposed a change.
-   */
+  /** Whether the checksum label must be read again because another node has proposed a change. */
   private volatile boolean labelMayChange;
 
   public ArrayChecksums(
@@ -248,7 +253,10 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Starts to recompute invalidated checksums, and returns a notice for the operator. Checksums stay off unless all in-sync members have the checksum label. If a disk was offline or a spare when checksums were turned off, it may still have its old label. An old label alone must not turn checksums on again.
+   * Starts to recompute invalidated checksums, and returns a notice for the operator. Checksums
+   * stay off unless all in-sync members have the checksum label. If a disk was offline or a spare
+   * when checksums were turned off, it may still have its old label. An old label alone must not
+   * turn checksums on again.
    */
   private String recomputeIfPossible(Label label) throws IOException {
     String why = "another program, or an earlier release, has used the array";
@@ -347,7 +355,9 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Turns checksums on. This method first marks all checksum pages durably as outdated. Only after the marks are durable do the superblocks enable checksums, because every unmarked page then counts as valid.
+   * Turns checksums on. This method first marks all checksum pages durably as outdated. Only after
+   * the marks are durable do the superblocks enable checksums, because every unmarked page then
+   * counts as valid.
    */
   private void start(ChecksumArea area, Verify reads) throws IOException {
     cluster.changeChecksums(area.end() / SectorRange.SECTOR_BYTES, () -> enable(area, reads));
@@ -374,7 +384,8 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Turns checksums off. As long as any superblock declares the checksums valid, writes still mark their checksum pages as outdated.
+   * Turns checksums off. As long as any superblock declares the checksums valid, writes still mark
+   * their checksum pages as outdated.
    */
   private void end() throws IOException {
     Optional<ChecksumArea> area =
@@ -431,7 +442,8 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
     cluster.changeChecksums(needed, () -> {});
     if (!kept.equals(Optional.of(on)) || !on.area().equals(before)) {
       throw ArrayException.failed(
-          "another node changed the size or the checksums of the array during the" + " operation; try again");
+          "another node changed the size or the checksums of the array during the"
+              + " operation; try again");
     }
     var move =
         new ChecksumAreaRelocator(
@@ -594,7 +606,10 @@ public final class ArrayChecksums implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Takes over any outdated-page marks that are stored in unused slots, and rescans the checksum coverage. A node may have died while a {@link ChecksumAreaRelocator} was moving the checksum area. The interrupted move may have overwritten checksum pages, as well as the marks in unused slots.
+   * Takes over any outdated-page marks that are stored in unused slots, and rescans the checksum
+   * coverage. A node may have died while a {@link ChecksumAreaRelocator} was moving the checksum
+   * area. The interrupted move may have overwritten checksum pages, as well as the marks in unused
+   * slots.
    */
   private void recoverFromMove(ChecksumSubsystem on) throws IOException {
     Set<Integer> inUse = cluster.otherSlots();

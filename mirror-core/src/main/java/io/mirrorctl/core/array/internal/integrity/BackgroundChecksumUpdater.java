@@ -14,18 +14,28 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.IntPredicate;
 
 /**
- * The component that maintains checksums in the background. Checksums that exist only in memory are called <em>notes</em>, and this class writes them to their checksum pages. This class also computes missing checksums from the data, which is called <em>filling</em>. Filling applies to stale blocks and to pages whose checksums are unknown. The resync package decides when and how fast missing checksums are computed.
+ * The component that maintains checksums in the background. Checksums that exist only in memory are
+ * called <em>notes</em>, and this class writes them to their checksum pages. This class also
+ * computes missing checksums from the data, which is called <em>filling</em>. Filling applies to
+ * stale blocks and to pages whose checksums are unknown. The resync package decides when and how
+ * fast missing checksums are computed.
  *
- * <p>On a shared array, each node computes the checksums of the pages that it has marked as outdated. A <em>turn</em> is the period in which a node holds the resync permit (the exclusive right to copy data). A node holds the resync permit from computing a page until storing it. Pages are therefore stored in the order in which their data was read. If a stored page misses a write, the writing node still has that page marked as outdated.
+ * <p>On a shared array, each node computes the checksums of the pages that it has marked as
+ * outdated. A <em>turn</em> is the period in which a node holds the resync permit (the exclusive
+ * right to copy data). A node holds the resync permit from computing a page until storing it. Pages
+ * are therefore stored in the order in which their data was read. If a stored page misses a write,
+ * the writing node still has that page marked as outdated.
  *
- * <p>Threading: one thread does the work that needs the resync permit, and another calls {@link #tick}. The other methods may be called from any thread.
+ * <p>Threading: one thread does the work that needs the resync permit, and another calls {@link
+ * #tick}. The other methods may be called from any thread.
  */
 public final class BackgroundChecksumUpdater {
   private static final System.Logger LOG =
       System.getLogger(BackgroundChecksumUpdater.class.getName());
 
   /**
-   * The divisor that limits the time spent on storing checksum pages while clients are active. The time limit equals the tick interval divided by this number.
+   * The divisor that limits the time spent on storing checksum pages while clients are active. The
+   * time limit equals the tick interval divided by this number.
    */
   private static final int BUSY_TIME_DIVISOR = 20;
 
@@ -46,7 +56,8 @@ public final class BackgroundChecksumUpdater {
   private final ArrayChecksums checksums;
 
   /**
-   * The pages with newly computed checksums that have not been stored yet. The set covers the period since this node acquired the permit to copy data. Guarded by the set's own monitor.
+   * The pages with newly computed checksums that have not been stored yet. The set covers the
+   * period since this node acquired the permit to copy data. Guarded by the set's own monitor.
    */
   private final Set<Integer> computedPages = new HashSet<>();
 
@@ -70,7 +81,10 @@ public final class BackgroundChecksumUpdater {
   }
 
   /**
-   * Returns the next range whose checksums should be computed now, searching from sector {@code from}. A range that this node is writing is postponed, because the next write would invalidate its checksums.
+   * Returns the next range whose checksums should be computed now, searching from sector {@code
+   * from}. A range that this node is writing is postponed, because the next write would invalidate
+   * its checksums.
+   *
    * @param sectors the approximate maximum length
    */
   public Optional<SectorRange> unfilled(long from, long sectors) {
@@ -117,9 +131,7 @@ public final class BackgroundChecksumUpdater {
     return Optional.ofNullable(found);
   }
 
-  /**
-   * Returns whether the array has checksums and all nodes have finished computing them.
-   */
+  /** Returns whether the array has checksums and all nodes have finished computing them. */
   public boolean isComplete() {
     return checksums.kept().filter(kept -> kept.coverage().isComplete()).isPresent();
   }
@@ -200,7 +212,11 @@ public final class BackgroundChecksumUpdater {
   }
 
   /**
-   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. A crash invalidates a stored checksum page if the write-intent bitmap marks the page's data as dirty. This method therefore stores the checksum pages of dirty data only when it needs to free memory.
+   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. A crash
+   * invalidates a stored checksum page if the write-intent bitmap marks the page's data as dirty.
+   * This method therefore stores the checksum pages of dirty data only when it needs to free
+   * memory.
+   *
    * @param besideClients whether clients have issued requests since the previous call
    */
   public void tick(boolean besideClients) throws IOException {

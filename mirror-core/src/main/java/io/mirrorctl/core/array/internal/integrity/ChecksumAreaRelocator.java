@@ -25,11 +25,18 @@ import java.util.UUID;
 import java.util.concurrent.Executor;
 
 /**
- * An operation that moves the checksum area to the new end of a growing array, so that the existing checksums stay valid.
+ * An operation that moves the checksum area to the new end of a growing array, so that the existing
+ * checksums stay valid.
  *
- * <p>Clients keep running while the checksum pages are copied. The marks that flag outdated pages change with every write. The marks are therefore copied while I/O is paused on all nodes, just before the superblocks are written. The switch to the new area is atomic, because the array size in the superblocks determines which checksum label is used.
+ * <p>Clients keep running while the checksum pages are copied. The marks that flag outdated pages
+ * change with every write. The marks are therefore copied while I/O is paused on all nodes, just
+ * before the superblocks are written. The switch to the new area is atomic, because the array size
+ * in the superblocks determines which checksum label is used.
  *
- * <p>If the array grows by less than the size of the checksum area, the new area overwrites the old one. If the areas overlap, an interrupted move can lose checksums, which are then computed again. An interruption never leaves an incorrect checksum, because every block of an area records its own position.
+ * <p>If the array grows by less than the size of the checksum area, the new area overwrites the old
+ * one. If the areas overlap, an interrupted move can lose checksums, which are then computed again.
+ * An interruption never leaves an incorrect checksum, because every block of an area records its
+ * own position.
  *
  * <p>Threading: the caller ensures that no node writes checksum pages during the move.
  */

@@ -25,9 +25,7 @@ public final class ChecksumBlockSectorConverter {
         .toArray();
   }
 
-  /**
-   * Selects the blocks in a range that satisfy a condition, and returns their sectors.
-   */
+  /** Selects the blocks in a range that satisfy a condition, and returns their sectors. */
   static BadBlockLog where(SectorRange range, LongPredicate condition) {
     return BadBlockLog.of(
         LongStream.of(within(range))

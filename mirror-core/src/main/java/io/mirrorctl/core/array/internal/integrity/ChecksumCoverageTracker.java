@@ -11,7 +11,11 @@ import java.util.BitSet;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A tracker that measures how much of an array is covered by checksums. The tracker periodically checks which checksum pages other nodes have marked as outdated. The tracker also scans the stored pages once for blocks without a checksum, so that the missing checksums can be computed. A block lacks a checksum if an earlier release of mirrorctl overwrote only part of the block. A block also lacks a checksum if its checksum page is damaged on all members.
+ * A tracker that measures how much of an array is covered by checksums. The tracker periodically
+ * checks which checksum pages other nodes have marked as outdated. The tracker also scans the
+ * stored pages once for blocks without a checksum, so that the missing checksums can be computed. A
+ * block lacks a checksum if an earlier release of mirrorctl overwrote only part of the block. A
+ * block also lacks a checksum if its checksum page is damaged on all members.
  *
  * <p>Threading: one thread polls and scans; any thread may call the other methods.
  */
@@ -34,7 +38,8 @@ final class ChecksumCoverageTracker {
   private final BitSet peerMarks = new BitSet();
 
   /**
-   * The checksum pages that other nodes have rewritten since this node last counted their checksums.
+   * The checksum pages that other nodes have rewritten since this node last counted their
+   * checksums.
    */
   private final BitSet changed = new BitSet();
 

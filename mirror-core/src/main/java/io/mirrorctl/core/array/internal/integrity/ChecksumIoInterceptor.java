@@ -20,11 +20,16 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The checksum handling for client requests. A write records the checksums of its blocks, and a read is verified.
+ * The checksum handling for client requests. A write records the checksums of its blocks, and a
+ * read is verified.
  *
- * <p>The nodes of a shared array do not agree on the order of their writes, so a writer cannot know the final checksum of a block. On a shared array, a write only marks the block's checksum as stale. The checksum is marked as stale before the write starts, so that other nodes can detect writes in flight. {@link ClusteredReadVerifier} explains how reads are verified.
+ * <p>The nodes of a shared array do not agree on the order of their writes, so a writer cannot know
+ * the final checksum of a block. On a shared array, a write only marks the block's checksum as
+ * stale. The checksum is marked as stale before the write starts, so that other nodes can detect
+ * writes in flight. {@link ClusteredReadVerifier} explains how reads are verified.
  *
- * <p>Offsets are in bytes from the start of the array. Each buffer is accessed starting at its current position, and the position does not change.
+ * <p>Offsets are in bytes from the start of the array. Each buffer is accessed starting at its
+ * current position, and the position does not change.
  *
  * <p>Threading: any thread. Only the methods that throw {@link IOException} block.
  */
@@ -170,7 +175,10 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Verifies data that was read from a shared array under a range lock. This method releases the range lock during a repair. A repair needs the resync permit, and the current holder of the permit may be waiting for the locked range.
+   * Verifies data that was read from a shared array under a range lock. This method releases the
+   * range lock during a repair. A repair needs the resync permit, and the current holder of the
+   * permit may be waiting for the locked range.
+   *
    * @return whether the range lock was released; if true, the caller must read again
    */
   @Override

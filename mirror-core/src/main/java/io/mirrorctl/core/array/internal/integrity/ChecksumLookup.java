@@ -23,9 +23,13 @@ import java.util.concurrent.locks.Lock;
 import java.util.stream.LongStream;
 
 /**
- * A lookup for the checksums of blocks. An {@linkplain #expected expected} checksum is cheap to obtain, but a mismatch with it does not prove corruption. An {@linkplain #authoritative authoritative} checksum is read again from all members, and may be used to repair data.
+ * A lookup for the checksums of blocks. An {@linkplain #expected expected} checksum is cheap to
+ * obtain, but a mismatch with it does not prove corruption. An {@linkplain #authoritative
+ * authoritative} checksum is read again from all members, and may be used to repair data.
  *
- * <p>Threading: any thread that is not inside the {@code MemberIoQuiesceGate}. On a shared array, the caller must hold the resync permit. The checksum cache is cleared when the resync permit is acquired.
+ * <p>Threading: any thread that is not inside the {@code MemberIoQuiesceGate}. On a shared array,
+ * the caller must hold the resync permit. The checksum cache is cleared when the resync permit is
+ * acquired.
  */
 public final class ChecksumLookup {
 
@@ -94,7 +98,10 @@ public final class ChecksumLookup {
   }
 
   /**
-   * Returns the checksums of a range, like {@link #expected(SectorRange)}. This method does not wait for checksum pages that are being written. A page that is being written enters the cache after the write.
+   * Returns the checksums of a range, like {@link #expected(SectorRange)}. This method does not
+   * wait for checksum pages that are being written. A page that is being written enters the cache
+   * after the write.
+   *
    * @param forClient whether to skip slow members
    */
   BlockChecksums expected(SectorRange range, boolean forClient) throws IOException {
@@ -166,7 +173,11 @@ public final class ChecksumLookup {
   }
 
   /**
-   * Removes the checksums of blocks whose data may have changed without a checksum update. A block loses its checksum if its chunk needs a resync. After a failed flush, all blocks lose their checksums. The caller must obtain the checksums before calling this method. The order of the calls matters because a resync discards a chunk's checksums before it records the chunk as in sync.
+   * Removes the checksums of blocks whose data may have changed without a checksum update. A block
+   * loses its checksum if its chunk needs a resync. After a failed flush, all blocks lose their
+   * checksums. The caller must obtain the checksums before calling this method. The order of the
+   * calls matters because a resync discards a chunk's checksums before it records the chunk as in
+   * sync.
    */
   BlockChecksums retainValid(SectorRange range, BlockChecksums values) {
     SectorRange inside = clampToArray(range);

@@ -10,9 +10,7 @@ import java.util.concurrent.TimeUnit;
  * <p>Threading: any thread.
  */
 final class ChecksumPageReadThrottle {
-  /**
-   * The number of checksum pages to read at once when the caller will need consecutive pages.
-   */
+  /** The number of checksum pages to read at once when the caller will need consecutive pages. */
   static final int READ_AHEAD = 16;
 
   /** The divisor that limits page reads to 1/SHARE of the elapsed time. */

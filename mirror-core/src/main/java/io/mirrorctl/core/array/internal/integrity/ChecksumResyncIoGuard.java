@@ -25,10 +25,20 @@ import java.util.function.Supplier;
 import java.util.stream.LongStream;
 
 /**
- * A guard that prevents client requests from interfering with recovery. The guard applies only to an unshared array that has checksums. <ul> <li>A resync may choose any in-sync member as its source, so a read must not return data that only some members hold (I10). A read waits for overlapping writes, and reconciles any blocks that still need a resync. <li>A partial write discards a block's checksum, so the guard verifies the block first. </ul>
+ * A guard that prevents client requests from interfering with recovery. The guard applies only to
+ * an unshared array that has checksums.
+ *
+ * <ul>
+ *   <li>A resync may choose any in-sync member as its source, so a read must not return data that
+ *       only some members hold (I10). A read waits for overlapping writes, and reconciles any
+ *       blocks that still need a resync.
+ *   <li>A partial write discards a block's checksum, so the guard verifies the block first.
+ * </ul>
  *
  * <p>Threading: any thread. Only the methods that throw {@link IOException} can block.
- * @param checksums supplies the active checksums, or empty if the array has no checksums or is shared
+ *
+ * @param checksums supplies the active checksums, or empty if the array has no checksums or is
+ *     shared
  */
 public record ChecksumResyncIoGuard(
     Supplier<Optional<ChecksumSubsystem>> checksums,
@@ -104,7 +114,8 @@ public record ChecksumResyncIoGuard(
   }
 
   /**
-   * Returns the partially overwritten blocks of a write. A block is included only if its checksum is cheap to verify.
+   * Returns the partially overwritten blocks of a write. A block is included only if its checksum
+   * is cheap to verify.
    */
   @Override
   public List<SectorRange> partialBlocks(long offset, long length) {

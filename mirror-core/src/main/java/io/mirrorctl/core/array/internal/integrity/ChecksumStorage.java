@@ -179,7 +179,8 @@ final class ChecksumStorage {
   }
 
   /**
-   * Writes at most {@link #MAX_BLOCKS} checksum pages, without flushing. The pages are written to each writable member that satisfies the predicate {@code to}.
+   * Writes at most {@link #MAX_BLOCKS} checksum pages, without flushing. The pages are written to
+   * each writable member that satisfies the predicate {@code to}.
    */
   void writePages(int first, List<Page> pages, Predicate<MirrorLeg> to) throws IOException {
     write(
@@ -192,7 +193,9 @@ final class ChecksumStorage {
   }
 
   /**
-   * Reads one block of the marks that flag a slot's outdated checksum pages. Returns the union of the marks on all members. If no member has a valid copy of the block, every page counts as outdated.
+   * Reads one block of the marks that flag a slot's outdated checksum pages. Returns the union of
+   * the marks on all members. If no member has a valid copy of the block, every page counts as
+   * outdated.
    */
   BitSet readMarks(int slot, int index) throws IOException {
     List<BitSet> valid =
@@ -224,8 +227,11 @@ final class ChecksumStorage {
   }
 
   /**
-   * Writes blocks of the bitmap in which a slot marks outdated checksum pages. The blocks go to each member that receives writes and satisfies the predicate {@code to}.
-   * @param into the area to which the marks belong; nothing is written if it is no longer the current area
+   * Writes blocks of the bitmap in which a slot marks outdated checksum pages. The blocks go to
+   * each member that receives writes and satisfies the predicate {@code to}.
+   *
+   * @param into the area to which the marks belong; nothing is written if it is no longer the
+   *     current area
    * @param blocks the blocks of marks, by index
    */
   void writeMarks(
@@ -294,7 +300,10 @@ final class ChecksumStorage {
   }
 
   /**
-   * Reads blocks from all in-sync members. If a member is unreachable, this method requests that it be marked as failed. This method does not wait for the member's failure to be recorded, because the caller may hold the cluster's token lock.
+   * Reads blocks from all in-sync members. If a member is unreachable, this method requests that it
+   * be marked as failed. This method does not wait for the member's failure to be recorded, because
+   * the caller may hold the cluster's token lock.
+   *
    * @param place returns the offset in bytes from the start of a member's data
    * @param quickly whether members that are currently slow, or write-mostly, may be skipped
    * @param use receives each member's copy, which is empty if that member cannot read the blocks

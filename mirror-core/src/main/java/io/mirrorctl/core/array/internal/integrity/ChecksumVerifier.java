@@ -149,7 +149,9 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * Returns a copy of the block that matches the checksum, if any member has one. The copy may even come from a member that is being rebuilt, because a matching checksum shows that the block is unchanged.
+   * Returns a copy of the block that matches the checksum, if any member has one. The copy may even
+   * come from a member that is being rebuilt, because a matching checksum shows that the block is
+   * unchanged.
    */
   private Optional<ByteBuffer> correctCopy(
       long block, Map<MirrorLeg, ByteBuffer> inSync, int checksum) throws IOException {
@@ -319,7 +321,8 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * Copies one block into a client's buffer. The members' copies of the block have already been repaired in memory. The copies can still differ only if none of them matches the checksum.
+   * Copies one block into a client's buffer. The members' copies of the block have already been
+   * repaired in memory. The copies can still differ only if none of them matches the checksum.
    */
   private static void copyToClient(
       MemberRangeBuffers copies, long block, long offset, ByteBuffer into) throws DeviceException {

@@ -26,9 +26,23 @@ import java.util.function.IntPredicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A writer that stores this node's checksum state on the members, so that every valid checksum on disk matches the data (invariant I13). The state consists of <em>marks</em>, which flag outdated checksum pages, and <em>notes</em>, which are checksums that exist only in memory. The writer uses no journal. Three rules keep the stored checksums consistent with the data. <ul> <li>A write to a chunk makes some checksum pages outdated. A chunk's bitmap bit stays set until the affected checksum pages are durably marked as outdated. <li>A checksum page stays marked as outdated until it is durable on all members and has no new checksums pending in memory. <li>Checksum pages change only while every role has an in-sync member. A rebuild copies all checksum pages to the member that is being rebuilt. </ul>
+ * A writer that stores this node's checksum state on the members, so that every valid checksum on
+ * disk matches the data (invariant I13). The state consists of <em>marks</em>, which flag outdated
+ * checksum pages, and <em>notes</em>, which are checksums that exist only in memory. The writer
+ * uses no journal. Three rules keep the stored checksums consistent with the data.
  *
- * <p>Threading: any thread may call this class, but not from inside the {@code MemberIoQuiesceGate}. On a shared array, only the node that is currently permitted to copy between members may call {@link #store}.
+ * <ul>
+ *   <li>A write to a chunk makes some checksum pages outdated. A chunk's bitmap bit stays set until
+ *       the affected checksum pages are durably marked as outdated.
+ *   <li>A checksum page stays marked as outdated until it is durable on all members and has no new
+ *       checksums pending in memory.
+ *   <li>Checksum pages change only while every role has an in-sync member. A rebuild copies all
+ *       checksum pages to the member that is being rebuilt.
+ * </ul>
+ *
+ * <p>Threading: any thread may call this class, but not from inside the {@code
+ * MemberIoQuiesceGate}. On a shared array, only the node that is currently permitted to copy
+ * between members may call {@link #store}.
  */
 final class ChecksumWriter {
   /**
@@ -135,7 +149,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Writes the marks that flag checksum pages as outdated, if a member may still lack those marks. The next flush makes the marks durable.
+   * Writes the marks that flag checksum pages as outdated, if a member may still lack those marks.
+   * The next flush makes the marks durable.
    */
   void writeMarks() throws IOException {
     writeMarks(false);
@@ -160,14 +175,16 @@ final class ChecksumWriter {
   }
 
   /**
-   * Reads from the members which checksum pages the given slot has marked as outdated. This node then marks the same pages as outdated in memory.
+   * Reads from the members which checksum pages the given slot has marked as outdated. This node
+   * then marks the same pages as outdated in memory.
    */
   void load(int slot) throws IOException {
     table.forget(storage.readMarks(slot));
   }
 
   /**
-   * Makes this node's marks for outdated checksum pages durable, and then clears the marks in the given slots.
+   * Makes this node's marks for outdated checksum pages durable, and then clears the marks in the
+   * given slots.
    */
   void replace(List<Integer> slots) throws IOException {
     writeMarks(true);
@@ -273,7 +290,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Returns whether the data covered by a checksum page is idle. Data is idle if its bitmap bits are clear, which happens after several seconds without a write.
+   * Returns whether the data covered by a checksum page is idle. Data is idle if its bitmap bits
+   * are clear, which happens after several seconds without a write.
    */
   boolean isIdle(int page) {
     SectorRange range = table.area().rangeOf(page);

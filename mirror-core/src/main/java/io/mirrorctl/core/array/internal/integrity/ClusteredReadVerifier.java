@@ -15,9 +15,20 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A verifier for reads on a shared array. The verification has up to three steps: <ol> <li>The data is returned if it matches the cached checksum (its {@linkplain ReadChecksumCache hint}), or if no checksum is cached. <li>If the data does not match the cached checksum, the members are compared. If the members agree, another node has written the block. <li>If the members differ in two comparisons, the block is <em>disputed</em>. A read takes cluster locks only for a disputed block. The cluster locks stop all writes to the block until the {@link ChecksumVerifier} has determined the correct copy. </ol>
+ * A verifier for reads on a shared array. The verification has up to three steps:
  *
- * <p>Offsets are in bytes from the start of the array. Data starts at each buffer's current position, and the position is left unchanged.
+ * <ol>
+ *   <li>The data is returned if it matches the cached checksum (its {@linkplain ReadChecksumCache
+ *       hint}), or if no checksum is cached.
+ *   <li>If the data does not match the cached checksum, the members are compared. If the members
+ *       agree, another node has written the block.
+ *   <li>If the members differ in two comparisons, the block is <em>disputed</em>. A read takes
+ *       cluster locks only for a disputed block. The cluster locks stop all writes to the block
+ *       until the {@link ChecksumVerifier} has determined the correct copy.
+ * </ol>
+ *
+ * <p>Offsets are in bytes from the start of the array. Data starts at each buffer's current
+ * position, and the position is left unchanged.
  *
  * <p>Threading: any thread.
  */
@@ -138,7 +149,9 @@ final class ClusteredReadVerifier {
   }
 
   /**
-   * Temporarily stops verifying the given blocks if their copies still differ. Further reads of the unresolved blocks then take no locks. This method is called at the end of the check under cluster locks (step 3), while the locks are still held.
+   * Temporarily stops verifying the given blocks if their copies still differ. Further reads of the
+   * unresolved blocks then take no locks. This method is called at the end of the check under
+   * cluster locks (step 3), while the locks are still held.
    */
   void suspendVerificationIfUnresolved(SectorRange blocks) throws IOException {
     if (comparison.commonData(blocks).isPresent()) {

@@ -22,11 +22,15 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * The log that maintains an array's {@link DamageRecord}. The record is stored on the members, so that findings survive a restart and are visible on all nodes.
+ * The log that maintains an array's {@link DamageRecord}. The record is stored on the members, so
+ * that findings survive a restart and are visible on all nodes.
  *
- * <p>A change takes effect in memory immediately. The log saves the change later by applying it to the newest stored record. The log holds the cluster's token lock while it saves, so that nodes do not undo each other's changes.
+ * <p>A change takes effect in memory immediately. The log saves the change later by applying it to
+ * the newest stored record. The log holds the cluster's token lock while it saves, so that nodes do
+ * not undo each other's changes.
  *
- * <p>Threading: any thread. The only blocking methods are {@link #close} and the methods that throw {@link IOException}. The token lock is acquired before {@link #io}.
+ * <p>Threading: any thread. The only blocking methods are {@link #close} and the methods that throw
+ * {@link IOException}. The token lock is acquired before {@link #io}.
  */
 public final class DamageLog {
   private static final System.Logger LOG = System.getLogger(DamageLog.class.getName());
@@ -38,7 +42,8 @@ public final class DamageLog {
   private final Env env;
 
   /**
-   * The sectors for which findings are reported. The range is the whole array, or is empty if the array has no checksums.
+   * The sectors for which findings are reported. The range is the whole array, or is empty if the
+   * array has no checksums.
    */
   private final Supplier<SectorRange> scope;
 
@@ -271,7 +276,10 @@ public final class DamageLog {
   }
 
   /**
-   * Saves this node's changes and, on a shared array, reads the changes of other nodes. This method is called after each sweep of the bitmap. The changes are saved on another thread, because a stopping node holds the array's cluster-wide lock (the token) while it waits for the bitmap sweep.
+   * Saves this node's changes and, on a shared array, reads the changes of other nodes. This method
+   * is called after each sweep of the bitmap. The changes are saved on another thread, because a
+   * stopping node holds the array's cluster-wide lock (the token) while it waits for the bitmap
+   * sweep.
    */
   public void tick() throws IOException {
     recentWrites.tick();

@@ -18,9 +18,12 @@ import java.util.UUID;
 import java.util.function.Function;
 
 /**
- * The component that reads and writes the damage record on the members. Members without room for the record are skipped.
+ * The component that reads and writes the damage record on the members. Members without room for
+ * the record are skipped.
  *
- * <p>Threading: any thread may call this class, unless it has entered the {@link MemberIoQuiesceGate}.
+ * <p>Threading: any thread may call this class, unless it has entered the {@link
+ * MemberIoQuiesceGate}.
+ *
  * @param areas locates the record on a member; called inside the I/O gate
  */
 public record DamageRecordStorage(

@@ -42,7 +42,8 @@ record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockChec
   }
 
   /**
-   * Returns whether the checksum computation has ever reached this block. The result is false for space that was recently added to the array, where the members are expected to differ.
+   * Returns whether the checksum computation has ever reached this block. The result is false for
+   * space that was recently added to the array, where the members are expected to differ.
    */
   boolean wasCovered(long block) {
     Page page = pageOf(block);

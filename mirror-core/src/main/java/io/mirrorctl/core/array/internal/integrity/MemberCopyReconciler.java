@@ -20,9 +20,14 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * A reconciler that compares the in-sync members before a range is copied. {@link RepairSourceSelector} selects the data to keep. The reconciler writes the selected data to the source member, from which the range is then copied. If no valid checksum confirms the selected data, the reconciler takes two precautions before writing. It lists the sectors as uncertain in the {@link DamageLog}, and archives the other copies.
+ * A reconciler that compares the in-sync members before a range is copied. {@link
+ * RepairSourceSelector} selects the data to keep. The reconciler writes the selected data to the
+ * source member, from which the range is then copied. If no valid checksum confirms the selected
+ * data, the reconciler takes two precautions before writing. It lists the sectors as uncertain in
+ * the {@link DamageLog}, and archives the other copies.
  *
- * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a resync window.
+ * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a
+ * resync window.
  */
 public final class MemberCopyReconciler {
   /** Identifies the member that serves reads of a range. */
@@ -158,7 +163,8 @@ public final class MemberCopyReconciler {
       for (SectorRange run : copies.deviations(leg, chosen)) {
         damage
             .discarded()
-            .add(new OverwrittenCopyArchiver.Copy(leg.member().uuid(), run, copies.slice(leg, run)));
+            .add(
+                new OverwrittenCopyArchiver.Copy(leg.member().uuid(), run, copies.slice(leg, run)));
         if (equalizes) {
           boolean _ = verifier.replace(copies, leg, run, chosen);
         }
@@ -167,7 +173,9 @@ public final class MemberCopyReconciler {
   }
 
   /**
-   * Records a block as uncertain if its checksum matches only the copy on a returning member. The returning member's copy must not be chosen, because the in-sync copy may be newer rather than corrupt. An in-sync copy can fail its checksum if it was written just before a restart.
+   * Records a block as uncertain if its checksum matches only the copy on a returning member. The
+   * returning member's copy must not be chosen, because the in-sync copy may be newer rather than
+   * corrupt. An in-sync copy can fail its checksum if it was written just before a restart.
    */
   private void listReturningCopies(
       ChecksumVerifier verifier, MemberRangeBuffers copies, BlockChecksums unmarked)

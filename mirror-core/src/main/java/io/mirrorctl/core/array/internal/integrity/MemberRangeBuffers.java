@@ -102,7 +102,8 @@ public final class MemberRangeBuffers implements AutoCloseable {
   }
 
   /**
-   * Returns the buffer that holds each member's data. This method returns the original buffers, so any changes that the caller makes affect this object.
+   * Returns the buffer that holds each member's data. This method returns the original buffers, so
+   * any changes that the caller makes affect this object.
    */
   public Map<MirrorLeg, ByteBuffer> images() {
     return Collections.unmodifiableMap(images);

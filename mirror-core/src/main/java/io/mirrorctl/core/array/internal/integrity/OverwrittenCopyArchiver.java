@@ -11,12 +11,16 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A collector that archives copies of data before recovery overwrites them. The collector receives each overwritten copy that might have been the correct one. The archive lets an operator restore a copy if recovery chose wrongly. The first copies wait in memory, because recovery starts during assembly, when no archive is attached yet.
+ * A collector that archives copies of data before recovery overwrites them. The collector receives
+ * each overwritten copy that might have been the correct one. The archive lets an operator restore
+ * a copy if recovery chose wrongly. The first copies wait in memory, because recovery starts during
+ * assembly, when no archive is attached yet.
  *
  * <p>Threading: any thread.
  */
 public final class OverwrittenCopyArchiver {
-  private static final System.Logger LOG = System.getLogger(OverwrittenCopyArchiver.class.getName());
+  private static final System.Logger LOG =
+      System.getLogger(OverwrittenCopyArchiver.class.getName());
   private static final int MAX_BACKLOG_BYTES = 4 << 20;
 
   /** The data that the member with this device UUID held in a range of the array. */

@@ -9,23 +9,30 @@ import java.util.Deque;
 import java.util.List;
 
 /**
- * A record of this node's writes to sectors that another node has recently checked for damage. The other node's damage reports arrive several seconds after its check. A damage report is obsolete if this node has overwritten the sector since the check. A node checks for damage only inside its resync window. A write therefore makes a damage report obsolete if it happens after the checking node's window has ended.
+ * A record of this node's writes to sectors that another node has recently checked for damage. The
+ * other node's damage reports arrive several seconds after its check. A damage report is obsolete
+ * if this node has overwritten the sector since the check. A node checks for damage only inside its
+ * resync window. A write therefore makes a damage report obsolete if it happens after the checking
+ * node's window has ended.
  *
  * <p>Threading: any thread; no method blocks.
  */
 final class PostScrubWriteTracker {
   /**
-   * The number of sweep intervals for which writes are remembered. A node needs at most one sweep to save a damage report, and other nodes need at most one more to read it.
+   * The number of sweep intervals for which writes are remembered. A node needs at most one sweep
+   * to save a damage report, and other nodes need at most one more to read it.
    */
   private static final int SWEEPS = 4;
 
   /**
-   * The maximum number of written ranges that are tracked in one sweep interval. Writes beyond the limit are not tracked; at worst, an obsolete scrub finding then stays listed.
+   * The maximum number of written ranges that are tracked in one sweep interval. Writes beyond the
+   * limit are not tracked; at worst, an obsolete scrub finding then stays listed.
    */
   private static final int MAX_RANGES = 4096;
 
   /**
-   * The record of one interval between bitmap sweeps. The record holds the resync windows that ended during the interval, and any later writes inside those windows.
+   * The record of one interval between bitmap sweeps. The record holds the resync windows that
+   * ended during the interval, and any later writes inside those windows.
    */
   private record Interval(RangeSet<Long> examined, RangeSet<Long> written) {
     Interval() {
@@ -48,7 +55,8 @@ final class PostScrubWriteTracker {
   }
 
   /**
-   * Forgets the earlier writes to a range that is being checked. The earlier writes no longer matter, because the findings of the check are more recent.
+   * Forgets the earlier writes to a range that is being checked. The earlier writes no longer
+   * matter, because the findings of the check are more recent.
    */
   synchronized void examining(SectorRange range) {
     for (Interval interval : intervals) {

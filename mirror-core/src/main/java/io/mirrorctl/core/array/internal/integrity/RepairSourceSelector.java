@@ -8,11 +8,24 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The rules that decide which copy of a block is the source for a repair. Resync, rebuild, grow, read repair, verified reads, {@code check --mend} and {@code repair} all use these rules.
+ * The rules that decide which copy of a block is the source for a repair. Resync, rebuild, grow,
+ * read repair, verified reads, {@code check --mend} and {@code repair} all use these rules.
  *
- * <p>The rules maintain invariant I15: data that matches its checksum is never overwritten by data that does not. The invariant does not apply if a client may have written the block since the checksum was computed. The first rule that applies selects the copy: <ol> <li>A copy that matches a valid checksum wins, whichever member holds it. <li>If a client may have read the block, the copy on the member that serves reads wins (I10). <li>A copy wins if a majority of the in-sync members hold it. Without a majority, a copy that matches the last known checksum wins. As a last resort, the member that serves reads supplies the copy. </ol>
+ * <p>The rules maintain invariant I15: data that matches its checksum is never overwritten by data
+ * that does not. The invariant does not apply if a client may have written the block since the
+ * checksum was computed. The first rule that applies selects the copy:
  *
- * <p>Only a match with a valid checksum proves that the chosen copy is correct. Without a valid checksum, flushed writes are preserved only because every in-sync member has them. The rules that work without a valid checksum must never be applied to a member that is being rebuilt.
+ * <ol>
+ *   <li>A copy that matches a valid checksum wins, whichever member holds it.
+ *   <li>If a client may have read the block, the copy on the member that serves reads wins (I10).
+ *   <li>A copy wins if a majority of the in-sync members hold it. Without a majority, a copy that
+ *       matches the last known checksum wins. As a last resort, the member that serves reads
+ *       supplies the copy.
+ * </ol>
+ *
+ * <p>Only a match with a valid checksum proves that the chosen copy is correct. Without a valid
+ * checksum, flushed writes are preserved only because every in-sync member has them. The rules that
+ * work without a valid checksum must never be applied to a member that is being rebuilt.
  */
 final class RepairSourceSelector {
   private RepairSourceSelector() {}
@@ -28,6 +41,7 @@ final class RepairSourceSelector {
 
   /**
    * Chooses among the copies of in-sync members when no valid checksum identifies the correct one.
+   *
    * @param reader the member that serves reads of the block
    * @param lastKnown a checksum that a later write may have superseded
    */

@@ -11,10 +11,16 @@ import java.util.Optional;
 import java.util.function.Supplier;
 
 /**
- * A detector for reads that return corrupt data although the member stores the correct data. A faulty cable or controller can corrupt data in transit. After a corrupt transfer, verification reads the block again and finds nothing to repair. The detector blames the first read if verification changed the client's data although the block itself stayed unchanged. A block counts as unchanged if it was neither written nor repaired between the two reads.
+ * A detector for reads that return corrupt data although the member stores the correct data. A
+ * faulty cable or controller can corrupt data in transit. After a corrupt transfer, verification
+ * reads the block again and finds nothing to repair. The detector blames the first read if
+ * verification changed the client's data although the block itself stayed unchanged. A block counts
+ * as unchanged if it was neither written nor repaired between the two reads.
  *
  * <p>Threading: any thread.
- * @param checksums supplies the active checksums, or empty on a shared array, where another node may have written the block
+ *
+ * @param checksums supplies the active checksums, or empty on a shared array, where another node
+ *     may have written the block
  */
 public record TransientCorruptionDetector(
     Supplier<Optional<ChecksumSubsystem>> checksums,

@@ -3,9 +3,7 @@ package io.mirrorctl.core.array.internal.io;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 
-/**
- * A helper that permanently stops an array's I/O on this node; see {@link ArrayControl#halt}.
- */
+/** A helper that permanently stops an array's I/O on this node; see {@link ArrayControl#halt}. */
 public final class ArrayIoHalter {
   private final MemberIoQuiesceGate gate;
   private final SuspendedWriteRanges suspended;

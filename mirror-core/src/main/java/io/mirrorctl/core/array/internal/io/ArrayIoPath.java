@@ -58,7 +58,8 @@ public final class ArrayIoPath {
   private volatile boolean refusing;
 
   /**
-   * The number of bytes that clients can access, if part of the array is hidden from them; see {@code AtomicWrites}.
+   * The number of bytes that clients can access, if part of the array is hidden from them; see
+   * {@code AtomicWrites}.
    */
   private volatile long clientBytes = Long.MAX_VALUE;
 
@@ -321,7 +322,9 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Returns whether a part of a read must be repeated because a write started or failed during the read. The read need not be repeated if its data came from the member that a resync would copy from.
+   * Returns whether a part of a read must be repeated because a write started or failed during the
+   * read. The read need not be repeated if its data came from the member that a resync would copy
+   * from.
    */
   boolean isRaced(MemberSet set, ReadMemberSelector.Part part, long failedBefore)
       throws IOException {
@@ -519,7 +522,8 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Prepares a write for registration with the bitmap. Returns empty if the write must not start. The caller must hold the range lock.
+   * Prepares a write for registration with the bitmap. Returns empty if the write must not start.
+   * The caller must hold the range lock.
    */
   Optional<BitmapTrackedWrite> toCount(ParallelMemberIo.Write write) {
     long offset = write.offset();
@@ -539,7 +543,10 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Returns the sectors of the given range that lie inside the array. The given range may extend past the end of the array, but only to the next sector boundary of the members. The range is checked again here, because the array may have shrunk since the request arrived.
+   * Returns the sectors of the given range that lie inside the array. The given range may extend
+   * past the end of the array, but only to the next sector boundary of the members. The range is
+   * checked again here, because the array may have shrunk since the request arrived.
+   *
    * @param end the end of the array as the caller sees it
    */
   private SectorRange insideArray(long offset, long length, long end) throws DeviceException {

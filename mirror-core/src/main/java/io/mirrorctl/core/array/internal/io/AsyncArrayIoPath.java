@@ -332,7 +332,9 @@ public final class AsyncArrayIoPath {
     }
 
     /**
-     * Returns whether the data that was read may still be rolled back. The order of the checks matters, because a failed write first marks its range for resync and only then stops counting as in flight.
+     * Returns whether the data that was read may still be rolled back. The order of the checks
+     * matters, because a failed write first marks its range for resync and only then stops counting
+     * as in flight.
      */
     private boolean mayBeUndone() {
       try {

@@ -65,7 +65,8 @@ public final class BitmapTrackedWrite {
   }
 
   /**
-   * Registers a write whose bitmap bits are not durable yet; see {@link WriteIntentBitmap#startFirstWrite}.
+   * Registers a write whose bitmap bits are not durable yet; see {@link
+   * WriteIntentBitmap#startFirstWrite}.
    */
   boolean startFirst(Batch batch, BitmapWaiter hearer) {
     return bits.startFirstWrite(range, batch, hearer);

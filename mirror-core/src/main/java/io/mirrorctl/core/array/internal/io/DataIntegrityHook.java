@@ -6,9 +6,11 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * A hook that lets a higher layer, such as checksums, observe written data and verify read data. While the higher layer is disabled, every read passes verification.
+ * A hook that lets a higher layer, such as checksums, observe written data and verify read data.
+ * While the higher layer is disabled, every read passes verification.
  *
- * <p>Offsets are in bytes from the start of the array. The data in a buffer starts at the buffer's position, and the hook leaves the position unchanged.
+ * <p>Offsets are in bytes from the start of the array. The data in a buffer starts at the buffer's
+ * position, and the hook leaves the position unchanged.
  *
  * <p>Threading: any thread. A method can block only if it declares {@link IOException}.
  */
@@ -37,7 +39,8 @@ public interface DataIntegrityHook {
   void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException;
 
   /**
-   * Verifies a read for a caller that holds the range lock. If a repair requires it, this method releases the range lock temporarily. Returns whether the caller has to repeat the read.
+   * Verifies a read for a caller that holds the range lock. If a repair requires it, this method
+   * releases the range lock temporarily. Returns whether the caller has to repeat the read.
    */
   boolean verifyHeld(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException;
 }

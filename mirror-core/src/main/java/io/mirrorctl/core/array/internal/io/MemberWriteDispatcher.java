@@ -35,7 +35,8 @@ public final class MemberWriteDispatcher {
   private volatile Runnable afterLoss = () -> {};
 
   /**
-   * The number of times that the last in-sync member may have lost acknowledged writes. The field {@code lastLoss} holds the reason for the most recent loss.
+   * The number of times that the last in-sync member may have lost acknowledged writes. The field
+   * {@code lastLoss} holds the reason for the most recent loss.
    */
   private final AtomicLong losses = new AtomicLong();
 
@@ -45,7 +46,8 @@ public final class MemberWriteDispatcher {
   private volatile long reportedLosses;
 
   /**
-   * The number of storage restarts that caused a loss of writes. The {@code restartsKnown} field holds the number of restarts counted when the last successful flush began.
+   * The number of storage restarts that caused a loss of writes. The {@code restartsKnown} field
+   * holds the number of restarts counted when the last successful flush began.
    */
   private final AtomicLong restarts = new AtomicLong();
 
@@ -110,7 +112,9 @@ public final class MemberWriteDispatcher {
   }
 
   /**
-   * Returns whether the storage has lost writes and no flush has succeeded since the loss. A client may be unaware of lost writes until a flush succeeds; merely issuing a flush is not enough. A flush that fails before reaching the disks does not count as a loss.
+   * Returns whether the storage has lost writes and no flush has succeeded since the loss. A client
+   * may be unaware of lost writes until a flush succeeds; merely issuing a flush is not enough. A
+   * flush that fails before reaching the disks does not count as a loss.
    */
   public boolean hasLost() {
     return restarts.get() > restartsKnown;
@@ -140,7 +144,8 @@ public final class MemberWriteDispatcher {
   }
 
   /**
-   * Flushes every member that receives writes. The array requests this flush for its own purposes, not for a client.
+   * Flushes every member that receives writes. The array requests this flush for its own purposes,
+   * not for a client.
    */
   public void flushReceivers() throws IOException {
     toReceivers(Durable.EVERYTHING, new ParallelMemberIo.Flush());
@@ -156,7 +161,9 @@ public final class MemberWriteDispatcher {
   }
 
   /**
-   * Records an I/O failure on a member that has to remain in the array. After a failed flush, earlier acknowledged writes on the member may never become durable. Unlike a failed flush, a failed durable write may affect only its own data, and the writer receives the error.
+   * Records an I/O failure on a member that has to remain in the array. After a failed flush,
+   * earlier acknowledged writes on the member may never become durable. Unlike a failed flush, a
+   * failed durable write may affect only its own data, and the writer receives the error.
    */
   public void doubt(ParallelMemberIo.Failure failure, Durable asked) {
     if (DeviceException.kindOf(failure.cause()) == IoFailure.NO_SPACE) {

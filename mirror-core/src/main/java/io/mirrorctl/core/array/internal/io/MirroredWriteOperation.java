@@ -31,7 +31,9 @@ import java.util.Set;
  */
 public final class MirroredWriteOperation {
   /**
-   * The array state that a write needs. The context holds the members, the {@code MemberIoQuiesceGate} and the {@code SuspendedWriteRanges}. A write may start only when the gate is open and its range is not suspended.
+   * The array state that a write needs. The context holds the members, the {@code
+   * MemberIoQuiesceGate} and the {@code SuspendedWriteRanges}. A write may start only when the gate
+   * is open and its range is not suspended.
    */
   public record Context(
       MemberSetManager members,
@@ -42,9 +44,7 @@ public final class MirroredWriteOperation {
   /** The durability that an operation guarantees. */
   public enum Durable {
     NOTHING,
-    /**
-     * Only the operation's own data becomes durable.
-     */
+    /** Only the operation's own data becomes durable. */
     ITSELF,
     /** All earlier writes become durable. */
     EVERYTHING;
@@ -317,7 +317,9 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Returns the outcome of an attempt in which no member failed. The caller must be inside the {@link MemberIoQuiesceGate}, so that no change of members can complete before this call. A completed change would hide the fact that the attempt skipped a member.
+   * Returns the outcome of an attempt in which no member failed. The caller must be inside the
+   * {@link MemberIoQuiesceGate}, so that no change of members can complete before this call. A
+   * completed change would hide the fact that the attempt skipped a member.
    */
   private Outcome withoutFailure() {
     return members.isUnsettled() ? Outcome.UNSETTLED : Outcome.DONE;
@@ -360,7 +362,9 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Registers the operation with the {@link MemberIoQuiesceGate} and the {@link SuspendedWriteRanges}. The operation stays unregistered while it waits for a member change or a resync window.
+   * Registers the operation with the {@link MemberIoQuiesceGate} and the {@link
+   * SuspendedWriteRanges}. The operation stays unregistered while it waits for a member change or a
+   * resync window.
    */
   private void enter() throws IOException {
     gate.enter();

@@ -13,11 +13,16 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Stream;
 
 /**
- * A first-come, first-served exclusive lock on ranges of the array (invariant I12). Writes, range copies and repairs of read errors use this lock. The lock is also used to block all writes to a range.
+ * A first-come, first-served exclusive lock on ranges of the array (invariant I12). Writes, range
+ * copies and repairs of read errors use this lock. The lock is also used to block all writes to a
+ * range.
  *
- * <p>Two overlapping ranges are never locked at the same time, and overlapping requests are served in order of arrival. A request waits only for requests that overlap it.
+ * <p>Two overlapping ranges are never locked at the same time, and overlapping requests are served
+ * in order of arrival. A request waits only for requests that overlap it.
  *
- * <p>Threading: safe to call from any thread. A range may be released by a different thread from the one that acquired it. There is one internal lock, which is never held across I/O. The cost of a call grows with the number of holders and waiters, and the NBD server limits that number.
+ * <p>Threading: safe to call from any thread. A range may be released by a different thread from
+ * the one that acquired it. There is one internal lock, which is never held across I/O. The cost of
+ * a call grows with the number of holders and waiters, and the NBD server limits that number.
  */
 public final class RangeLock {
   private static final SectorRange NONE = new SectorRange(0, 0);

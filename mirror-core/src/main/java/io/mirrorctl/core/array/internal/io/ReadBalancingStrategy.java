@@ -102,7 +102,9 @@ public enum ReadBalancingStrategy {
   }
 
   /**
-   * Computes the hash that selects the member from which a region of the array is read. Each region is {@code UNIT_BYTES} long. All nodes must use the same hash function. If the hash function changes, the version number in the cluster's join parameters must change too.
+   * Computes the hash that selects the member from which a region of the array is read. Each region
+   * is {@code UNIT_BYTES} long. All nodes must use the same hash function. If the hash function
+   * changes, the version number in the cluster's join parameters must change too.
    */
   private static long hash(MirrorLeg leg, long unit) {
     var uuid = leg.member().uuid();

@@ -110,7 +110,9 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns whether the read could use another responsive member with the same data instead of waiting for the selected member. The result is false if other nodes may be writing, because the members may then differ.
+   * Returns whether the read could use another responsive member with the same data instead of
+   * waiting for the selected member. The result is false if other nodes may be writing, because the
+   * members may then differ.
    */
   boolean hasAlternative(MemberSet set, Part part) {
     return set.inSync().size() > 1

@@ -247,7 +247,8 @@ public final class ReadRepair {
   }
 
   /**
-   * Fills the buffer piece by piece. Each piece is read from the member that normally serves reads at that offset. The caller must hold both the range lock and a resync window for the range.
+   * Fills the buffer piece by piece. Each piece is read from the member that normally serves reads
+   * at that offset. The caller must hold both the range lock and a resync window for the range.
    */
   public void gather(long offset, ByteBuffer into) throws IOException {
     readPieces(offset, into, new Errors(), null, true);
@@ -296,7 +297,8 @@ public final class ReadRepair {
   }
 
   /**
-   * Reads from another member. Returns null if the buffer was filled, or the failure if this read failed too.
+   * Reads from another member. Returns null if the buffer was filled, or the failure if this read
+   * failed too.
    */
   private ParallelMemberIo.Failure readOther(
       long offset, ByteBuffer into, Set<Member> failed, Member asked, ParallelMemberIo.Failure last)

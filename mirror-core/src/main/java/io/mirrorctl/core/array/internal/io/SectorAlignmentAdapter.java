@@ -110,7 +110,9 @@ public final class SectorAlignmentAdapter {
   }
 
   /**
-   * Returns the sectors that a byte range touches, rounded outward to the largest possible sector size. The sector size may increase while the caller waits for the range lock, but the rounded range stays valid.
+   * Returns the sectors that a byte range touches, rounded outward to the largest possible sector
+   * size. The sector size may increase while the caller waits for the range lock, but the rounded
+   * range stays valid.
    */
   public static SectorRange blocks(long offset, long length) {
     long start = blockDown(offset);
@@ -188,9 +190,7 @@ public final class SectorAlignmentAdapter {
     writePart(end, ByteBuffer.allocate((int) (offset + length - end)), durability(options));
   }
 
-  /**
-   * Returns the extents of a range. An unaligned range is reported as a single data extent.
-   */
+  /** Returns the extents of a range. An unaligned range is reported as a single data extent. */
   List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
     data.checkRequest(offset, length);
     return data.isAligned(offset, length)

@@ -17,9 +17,17 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BiConsumer;
 
 /**
- * A list of resync windows, which are the ranges that other nodes are copying. This node must not write inside another node's resync window (invariant I3). The list also tracks this node's writes in flight, so that this node can report when the writes have completed. A write checks for resync windows and registers itself in one atomic step. If the check and the registration were separate steps, another node could announce a window between them.
+ * A list of resync windows, which are the ranges that other nodes are copying. This node must not
+ * write inside another node's resync window (invariant I3). The list also tracks this node's writes
+ * in flight, so that this node can report when the writes have completed. A write checks for resync
+ * windows and registers itself in one atomic step. If the check and the registration were separate
+ * steps, another node could announce a window between them.
  *
- * <p>Contract: after {@link #suspend} returns, no registered write overlaps the windows of the given slot. The guarantee lasts until {@code suspend} is called again for the same slot. While its write is registered, a thread may wait only for its own I/O on the members. The thread must deregister the write before it waits for anything else, such as the recording of a member failure.
+ * <p>Contract: after {@link #suspend} returns, no registered write overlaps the windows of the
+ * given slot. The guarantee lasts until {@code suspend} is called again for the same slot. While
+ * its write is registered, a thread may wait only for its own I/O on the members. The thread must
+ * deregister the write before it waits for anything else, such as the recording of a member
+ * failure.
  *
  * <p>Threading: may be used from any thread.
  */
@@ -158,7 +166,8 @@ public final class SuspendedWriteRanges {
   }
 
   /**
-   * Sets the ranges that the node in the given slot is copying. This method then waits for this node's in-flight writes to those ranges.
+   * Sets the ranges that the node in the given slot is copying. This method then waits for this
+   * node's in-flight writes to those ranges.
    */
   public void suspend(int slot, List<SectorRange> ranges) {
     lock.lock();

@@ -262,7 +262,11 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Records in the cluster that the array has started. The first node to start the array records the member list in the cluster, and then writes the superblocks with an incremented event count. If the superblocks were written first, a crash could leave the disks and the cluster inconsistent. The cluster would still allow the array to start from missing members that a superblock had already dropped.
+   * Records in the cluster that the array has started. The first node to start the array records
+   * the member list in the cluster, and then writes the superblocks with an incremented event
+   * count. If the superblocks were written first, a crash could leave the disks and the cluster
+   * inconsistent. The cluster would still allow the array to start from missing members that a
+   * superblock had already dropped.
    */
   private void recordStart() throws IOException {
     MemberSet set = members.current();
@@ -384,9 +388,7 @@ public final class ArrayLifecycle {
     return keptAll;
   }
 
-  /**
-   * The owner that a standalone node writes into the ownership records of a clustered array.
-   */
+  /** The owner that a standalone node writes into the ownership records of a clustered array. */
   private static final class StandaloneClaimant implements ClusterPort.Claimant {
     private final ArrayOwnerIdentity owner;
     private final Consumer<String> overruled;

@@ -100,7 +100,10 @@ public final class ArrayStartupMetadataWriter {
   }
 
   /**
-   * Records in the superblocks which members are being rebuilt. This method must run before the bitmap slots are written, because writing the slots destroys the evidence that a member is outdated. An absent member's superblock may have the current event count and still record a different array state.
+   * Records in the superblocks which members are being rebuilt. This method must run before the
+   * bitmap slots are written, because writing the slots destroys the evidence that a member is
+   * outdated. An absent member's superblock may have the current event count and still record a
+   * different array state.
    */
   private void recordRebuildingMembers() throws IOException {
     MemberSet set = members.current();
@@ -133,7 +136,10 @@ public final class ArrayStartupMetadataWriter {
   }
 
   /**
-   * Increments the event count a second time if the array has no bitmap. An array without a bitmap has no trace (rollback detection counter) that could reveal a stale member. To compensate, the array increments its event count twice at each start and each stop. A crash makes a member miss at most one increment, so a member that has missed two is known to be stale.
+   * Increments the event count a second time if the array has no bitmap. An array without a bitmap
+   * has no trace (rollback detection counter) that could reveal a stale member. To compensate, the
+   * array increments its event count twice at each start and each stop. A crash makes a member miss
+   * at most one increment, so a member that has missed two is known to be stale.
    */
   static void leaveTraceWithoutBitmap(BitmapKind kind, MemberSetManager members)
       throws IOException {

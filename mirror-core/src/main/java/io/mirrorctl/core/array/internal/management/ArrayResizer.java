@@ -231,7 +231,9 @@ public final class ArrayResizer {
   }
 
   /**
-   * Restores the bitmap to the array's size after a failed attempt to grow the array. This method fails only if the array is being stopped. The next node that assembles the array uses the size in the superblocks.
+   * Restores the bitmap to the array's size after a failed attempt to grow the array. This method
+   * fails only if the array is being stopped. The next node that assembles the array uses the size
+   * in the superblocks.
    */
   private void restoreBitmapSize() {
     var now = new BitmapGeometry(members.current().sizeSectors(), bitmap.geometry().chunkBytes());
@@ -257,18 +259,21 @@ public final class ArrayResizer {
   }
 
   /**
-   * Records the new size in the superblocks. This method checks the array's state a second time. Since the first check, a node may have completed a change that a dead node left unfinished.
+   * Records the new size in the superblocks. This method checks the array's state a second time.
+   * Since the first check, a node may have completed a change that a dead node left unfinished.
    */
   private void change(MemberSet before, BitmapGeometry next) throws IOException {
     long sectors = next.syncSizeSectors();
     members.change(now -> {
       boolean covered = bitmap.geometry().syncSizeSectors() >= sectors;
       if (now.sizeSectors() != before.sizeSectors() || !covered) {
-        throw ArrayException.failed("another node changed the size of the array during the operation; try again");
+        throw ArrayException.failed(
+            "another node changed the size of the array during the operation; try again");
       }
       if (checksums.isEnabled()
           && superblocks.resizeListener(now, now.withSize(sectors)).isEmpty()) {
-        throw ArrayException.failed("another node changed the checksum settings during the operation; try again");
+        throw ArrayException.failed(
+            "another node changed the checksum settings during the operation; try again");
       }
       redo.checkNone(); // Check again, because a redo area may have been reserved in the meantime.
       return now.withSize(sectors);

@@ -232,7 +232,8 @@ public final class AutomaticReAdd {
   }
 
   /**
-   * Removes each faulty member whose address now belongs to another member. Two members can share an address if a node adds a new disk there without ever having opened the faulty member.
+   * Removes each faulty member whose address now belongs to another member. Two members can share
+   * an address if a node adds a new disk there without ever having opened the faulty member.
    */
   private void removeSuperseded(MemberSet set) throws IOException {
     for (MirrorLeg leg : set.legs()) {

@@ -36,7 +36,8 @@ public final class DiskFailureRecordUpdater {
   private final boolean forced;
 
   /**
-   * The read error count of each in-sync member, sampled the last time that the array had redundancy. The array can correct read errors only while it has redundancy.
+   * The read error count of each in-sync member, sampled the last time that the array had
+   * redundancy. The array can correct read errors only while it has redundancy.
    */
   private Map<UUID, Integer> correctedErrors = Map.of();
 

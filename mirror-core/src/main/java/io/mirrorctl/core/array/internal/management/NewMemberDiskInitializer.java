@@ -277,7 +277,9 @@ public final class NewMemberDiskInitializer {
 
   /**
    * Prepares a returning disk that still has its old superblock.
-   * @param attached the faulty member that corresponds to the disk, if it is still attached to the array
+   *
+   * @param attached the faulty member that corresponds to the disk, if it is still attached to the
+   *     array
    * @param byBitmap whether the bitmap covers the writes that the disk has missed
    */
   Member returning(CandidateDisk candidate, Member attached, boolean byBitmap) throws IOException {
@@ -332,7 +334,9 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Returns whether the disk can be rebuilt from the bitmap. The disk must have been in sync when it left the array. The bitmap must still record every change made since the disk left.
+   * Returns whether the disk can be rebuilt from the bitmap. The disk must have been in sync when
+   * it left the array. The bitmap must still record every change made since the disk left.
+   *
    * @param traces the traces (rollback detection counters) that the disk had when it returned
    */
   public boolean isKnownToBitmap(CandidateDisk candidate, RollbackDetection traces)
@@ -389,7 +393,10 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Records in the disk's superblock that the disk needs a full rebuild. Call this method before writing the disk's bitmap slots, because writing the slots destroys the evidence that the disk is an older snapshot. If the re-add is interrupted after the slots are written, only the superblock shows that the disk needs a full rebuild.
+   * Records in the disk's superblock that the disk needs a full rebuild. Call this method before
+   * writing the disk's bitmap slots, because writing the slots destroys the evidence that the disk
+   * is an older snapshot. If the re-add is interrupted after the slots are written, only the
+   * superblock shows that the disk needs a full rebuild.
    */
   static void markForFullRebuild(CandidateDisk candidate) throws IOException {
     Superblock.Builder own =
@@ -399,7 +406,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Merges the disk's bitmap into the array's bitmap. The merge ensures that the rebuild also covers writes that were in flight when the disk left the array.
+   * Merges the disk's bitmap into the array's bitmap. The merge ensures that the rebuild also
+   * covers writes that were in flight when the disk left the array.
    */
   private void adoptBits(CandidateDisk candidate) throws IOException {
     List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();

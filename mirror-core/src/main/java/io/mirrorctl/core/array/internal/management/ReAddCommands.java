@@ -11,7 +11,8 @@ public interface ReAddCommands {
   void reAdd(String disk, ReAddPreconditionCheck guard) throws IOException;
 
   /** Re-adds a former member that has been opened again. */
-  void reAdd(BlockDevice device, SearchTime timeout, ReAddPreconditionCheck guard) throws IOException;
+  void reAdd(BlockDevice device, SearchTime timeout, ReAddPreconditionCheck guard)
+      throws IOException;
 
   /** Removes an unused member from the set and closes it. */
   void detach(MirrorLeg leg) throws IOException;

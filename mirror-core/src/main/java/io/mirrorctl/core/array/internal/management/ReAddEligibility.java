@@ -41,11 +41,16 @@ public final class ReAddEligibility {
   }
 
   /**
-   * Returns the membership change that re-adds a disk. When the change runs, it checks one last time that the bitmap covers all writes that the disk missed. No other node can change the members during the bitmap check. The result of the check stays valid, because no bit is cleared while the disk's role is vacant.
-   * @param attached the faulty member that corresponds to the disk, or null if the disk has been removed from the array
+   * Returns the membership change that re-adds a disk. When the change runs, it checks one last
+   * time that the bitmap covers all writes that the disk missed. No other node can change the
+   * members during the bitmap check. The result of the check stays valid, because no bit is cleared
+   * while the disk's role is vacant.
+   *
+   * @param attached the faulty member that corresponds to the disk, or null if the disk has been
+   *     removed from the array
    */
-  public MemberSetManager.Step step(CandidateDisk candidate, Member attached, ReAddPreconditionCheck guard)
-      throws IOException {
+  public MemberSetManager.Step step(
+      CandidateDisk candidate, Member attached, ReAddPreconditionCheck guard) throws IOException {
     int role = checkReturn(candidate, attached);
     // Read the disk's write counters (traces) first, because they are overwritten below.
     RollbackDetection traces = RollbackDetection.read(List.of(candidate));

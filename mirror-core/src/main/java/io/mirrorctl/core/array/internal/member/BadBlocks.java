@@ -6,13 +6,24 @@ import io.mirrorctl.core.format.Superblock;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * The in-memory bad-block log of one member. The log lists the sectors where an in-sync member has no valid data. Reads of the listed sectors go to other members.
+ * The in-memory bad-block log of one member. The log lists the sectors where an in-sync member has
+ * no valid data. Reads of the listed sectors go to other members.
  *
- * <p>On an array that is not clustered, the log works as in Linux md. During a rebuild, the target member logs the sectors that no other member could read. A write to logged sectors removes them from the log. If a member cannot complete a write, the array fails the member.
+ * <p>On an array that is not clustered, the log works as in Linux md. During a rebuild, the target
+ * member logs the sectors that no other member could read. A write to logged sectors removes them
+ * from the log. If a member cannot complete a write, the array fails the member.
  *
- * <p>On a clustered array, the log also lists the sectors that the member cannot write. The class {@link io.mirrorctl.core.format.BadBlockLogLayout} describes which members have a log. On a clustered array, the log changes only during a membership change, which pauses I/O on all nodes. A write to logged sectors triggers a membership change. The membership change removes the written sectors from the log before the write is acknowledged. However, once a node has seen a write error on the member, it stops writing to the logged sectors, as Linux does. The node keeps skipping the logged sectors until a repair has fixed them. A write succeeds when each of its sectors has reached at least one in-sync member.
+ * <p>On a clustered array, the log also lists the sectors that the member cannot write. The class
+ * {@link io.mirrorctl.core.format.BadBlockLogLayout} describes which members have a log. On a
+ * clustered array, the log changes only during a membership change, which pauses I/O on all nodes.
+ * A write to logged sectors triggers a membership change. The membership change removes the written
+ * sectors from the log before the write is acknowledged. However, once a node has seen a write
+ * error on the member, it stops writing to the logged sectors, as Linux does. The node keeps
+ * skipping the logged sectors until a repair has fixed them. A write succeeds when each of its
+ * sectors has reached at least one in-sync member.
  *
- * <p>Sector numbers are relative to the start of the member device, so they include data_offset. Threading: any thread.
+ * <p>Sector numbers are relative to the start of the member device, so they include data_offset.
+ * Threading: any thread.
  */
 public final class BadBlocks {
   /**
@@ -94,7 +105,10 @@ public final class BadBlocks {
   }
 
   /**
-   * Resets the log when a membership change starts or restarts. The new log contains the bad sectors that all nodes have agreed on, except those that have been repaired. The repaired sectors stay in the log if removing them would create too many ranges.
+   * Resets the log when a membership change starts or restarts. The new log contains the bad
+   * sectors that all nodes have agreed on, except those that have been repaired. The repaired
+   * sectors stay in the log if removing them would create too many ranges.
+   *
    * @param own the member's superblock, which gives the log's capacity
    */
   public void begin(Superblock own) {
@@ -110,7 +124,8 @@ public final class BadBlocks {
   }
 
   /**
-   * Adds sectors to the bad-block log, even if no membership change is in progress. If the log has no space for the sectors, this method adds nothing and returns false.
+   * Adds sectors to the bad-block log, even if no membership change is in progress. If the log has
+   * no space for the sectors, this method adds nothing and returns false.
    */
   public synchronized boolean addIfFits(BadBlockLog bad, Superblock own) {
     BadBlockLog after =
@@ -130,7 +145,8 @@ public final class BadBlocks {
   }
 
   /**
-   * Returns the log to write to disk. A write can split a bad range in two by repairing its middle. If the log has no space for both halves of a split range, the result keeps the original range.
+   * Returns the log to write to disk. A write can split a bad range in two by repairing its middle.
+   * If the log has no space for both halves of a split range, the result keeps the original range.
    */
   public synchronized BadBlockLog toStore(Superblock own) {
     BadBlockLog now = log.get();

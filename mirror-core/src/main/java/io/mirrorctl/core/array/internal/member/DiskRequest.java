@@ -21,9 +21,15 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One request to a disk. The {@link #submit} method sends the request without waiting. The {@link #execute} method sends the request and waits for it to end. The request joins a batch if the disk can start the request without blocking. A request that cannot join a batch runs on a thread of {@link Env#io}.
+ * One request to a disk. The {@link #submit} method sends the request without waiting. The {@link
+ * #execute} method sends the request and waits for it to end. The request joins a batch if the disk
+ * can start the request without blocking. A request that cannot join a batch runs on a thread of
+ * {@link Env#io}.
  *
- * <p>The caller sees the request end when it completes or is {@linkplain #abandon abandoned}. Requests use a copy of the caller's buffer, because an abandoned request may still access its buffer. If there is no memory for a copy, the request is <em>bound</em> to its caller and cannot be abandoned.
+ * <p>The caller sees the request end when it completes or is {@linkplain #abandon abandoned}.
+ * Requests use a copy of the caller's buffer, because an abandoned request may still access its
+ * buffer. If there is no memory for a copy, the request is <em>bound</em> to its caller and cannot
+ * be abandoned.
  */
 public abstract class DiskRequest extends HangDetector.TrackedRequest implements Runnable {
   private static final System.Logger LOG = System.getLogger(DiskRequest.class.getName());
@@ -32,7 +38,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   private static final long THREAD_RETRY_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
 
   /**
-   * The latency threshold for a request that never counts as late. This value is used when the caller must wait for the request in any case.
+   * The latency threshold for a request that never counts as late. This value is used when the
+   * caller must wait for the request in any case.
    */
   static final long NEVER_LATE = Long.MAX_VALUE;
 
@@ -130,7 +137,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   }
 
   /**
-   * Executes the request unless it has been abandoned. An abandoned request is not sent, because it would reach the disk too late.
+   * Executes the request unless it has been abandoned. An abandoned request is not sent, because it
+   * would reach the disk too late.
    */
   private void callIfAwaited() throws IOException {
     if (!left) {

@@ -16,9 +16,12 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * A watchdog that monitors an array's disks whenever they have requests in flight. The watchdog reports each disk that does not respond in time, so that the array can fail the disk.
+ * A watchdog that monitors an array's disks whenever they have requests in flight. The watchdog
+ * reports each disk that does not respond in time, so that the array can fail the disk.
  *
- * <p>The watchdog measures time by counting timer ticks, and counts even a long delay between two ticks as at most two ticks. A disk therefore does not time out merely because the process was stopped or the machine was suspended.
+ * <p>The watchdog measures time by counting timer ticks, and counts even a long delay between two
+ * ticks as at most two ticks. A disk therefore does not time out merely because the process was
+ * stopped or the machine was suspended.
  *
  * <p>Threading: any thread.
  */
@@ -240,7 +243,9 @@ public final class DiskWatchdog {
     private static final long NANOS_PER_BYTE = 250;
 
     /**
-     * The estimated 99th percentile of the read latency. A read that is slower than the estimate raises it, and a faster read lowers it. One slow read raises the estimate as much as 99 fast reads lower it.
+     * The estimated 99th percentile of the read latency. A read that is slower than the estimate
+     * raises it, and a faster read lowers it. One slow read raises the estimate as much as 99 fast
+     * reads lower it.
      */
     private volatile long high = FLOOR_NANOS / LATENCY_FACTOR;
 

@@ -13,20 +13,26 @@ import java.util.concurrent.atomic.AtomicLongArray;
 import java.util.function.Predicate;
 
 /**
- * A detector for hung disks, which tracks the requests in flight and their age. The detector does not depend on how requests are executed.
+ * A detector for hung disks, which tracks the requests in flight and their age. The detector does
+ * not depend on how requests are executed.
  *
- * <p>A slow disk keeps completing requests during a burst, but a hung disk completes none. The detector therefore measures the time since the disk last completed a request. The detector counts only the time during which a caller is waiting. Reads and writes are tracked separately, because a disk may serve reads but not writes. If the disk keeps completing other requests, a single request may take up to {@link #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
+ * <p>A slow disk keeps completing requests during a burst, but a hung disk completes none. The
+ * detector therefore measures the time since the disk last completed a request. The detector counts
+ * only the time during which a caller is waiting. Reads and writes are tracked separately, because
+ * a disk may serve reads but not writes. If the disk keeps completing other requests, a single
+ * request may take up to {@link #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
  *
- * <p>The detector reads no clock; time advances only through {@link #advanceTime}. A pause of this process therefore does not count towards a timeout. A timeout never expires early, because timing starts at the first timer tick after an event such as a completion.
+ * <p>The detector reads no clock; time advances only through {@link #advanceTime}. A pause of this
+ * process therefore does not count towards a timeout. A timeout never expires early, because timing
+ * starts at the first timer tick after an event such as a completion.
  *
- * <p>Threading: any thread. The detector is lock-free, because it handles every disk request. Only one thread at a time may advance the time.
+ * <p>Threading: any thread. The detector is lock-free, because it handles every disk request. Only
+ * one thread at a time may advance the time.
  */
 final class HangDetector {
   static final int OVERTAKEN_TIMEOUT_FACTOR = 4;
 
-  /**
-   * The marker for a timer that will start at the next call to {@link #advanceTime}.
-   */
+  /** The marker for a timer that will start at the next call to {@link #advanceTime}. */
   private static final long NOT_YET = -1;
 
   private static final AtomicLong NUMBERS = new AtomicLong();

@@ -64,7 +64,8 @@ public final class Member {
   private volatile boolean writeErrorSeen;
 
   /**
-   * The location of the bitmap slots. This field is null until the member is allowed to create a temporary bad-block log.
+   * The location of the bitmap slots. This field is null until the member is allowed to create a
+   * temporary bad-block log.
    */
   private volatile @Nullable BitmapArea logBeside;
 
@@ -210,7 +211,8 @@ public final class Member {
   }
 
   /**
-   * Returns whether the superblock found on the disk is newer than every superblock that this array has read or tried to write.
+   * Returns whether the superblock found on the disk is newer than every superblock that this array
+   * has read or tried to write.
    */
   public boolean isBehind(Superblock found) {
     return found.events() > Math.max(superblock.events(), sent.events());
@@ -393,14 +395,17 @@ public final class Member {
   }
 
   /**
-   * Returns the subset of the given sectors that writes still reach although the bad-block log lists them. The returned sectors hold valid data if a write to them has just succeeded.
+   * Returns the subset of the given sectors that writes still reach although the bad-block log
+   * lists them. The returned sectors hold valid data if a write to them has just succeeded.
    */
   public BadBlockLog overwrittenAmong(BadBlockLog sectors) {
     return writeErrorSeen ? BadBlockLog.EMPTY : badAmong(sectors);
   }
 
   /**
-   * Returns whether the given array sectors can be removed from the bad-block log. The log must list at least one of the given sectors, and must have space for the ranges that remain after the removal.
+   * Returns whether the given array sectors can be removed from the bad-block log. The log must
+   * list at least one of the given sectors, and must have space for the ranges that remain after
+   * the removal.
    */
   public boolean canUnlog(BadBlockLog good) {
     BadBlockLog rest = badBlocks.log().without(onDevice(good));
@@ -409,14 +414,16 @@ public final class Member {
   }
 
   /**
-   * Returns the subset of the given sectors for which this member has no valid data. This method is for members of a clustered array.
+   * Returns the subset of the given sectors for which this member has no valid data. This method is
+   * for members of a clustered array.
    */
   public BadBlockLog badAmong(BadBlockLog sectors) {
     return badBlocks.isEmpty() || !logsBadBlocks() ? BadBlockLog.EMPTY : loggedAmong(sectors);
   }
 
   /**
-   * Returns the bad sectors among the given array sectors, according to the on-disk log. The result is rounded to whole pieces, which are the units into which reads are split.
+   * Returns the bad sectors among the given array sectors, according to the on-disk log. The result
+   * is rounded to whole pieces, which are the units into which reads are split.
    */
   public BadBlockLog badPieces(BadBlockLog sectors) {
     return badBlocks
@@ -461,7 +468,8 @@ public final class Member {
   }
 
   /**
-   * Removes the temporary bad-block log if it is empty. The removal is part of the membership change in progress.
+   * Removes the temporary bad-block log if it is empty. The removal is part of the membership
+   * change in progress.
    */
   public void dropUnusedLog(int slots) {
     if (badBlocks.isEmpty() && BadBlockLogLayout.isTemporary(superblock, slots)) {
@@ -504,7 +512,10 @@ public final class Member {
   }
 
   /**
-   * Adds array sectors that no member can read to this member's bad-block log. The data of unreadable sectors cannot be copied to this member. The log is stored when the superblock is next written.
+   * Adds array sectors that no member can read to this member's bad-block log. The data of
+   * unreadable sectors cannot be copied to this member. The log is stored when the superblock is
+   * next written.
+   *
    * @return false if the log has no space for the sectors
    */
   public boolean logMissing(BadBlockLog lost) {

@@ -551,7 +551,8 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Advances the timers of the requests in flight. The timers are paused while no request has reached the disk because all of them are waiting for the lease.
+   * Advances the timers of the requests in flight. The timers are paused while no request has
+   * reached the disk because all of them are waiting for the lease.
    */
   void advanceTime(long nanos) {
     if (device instanceof LeasedDevice leased && !leased.hasRequestsInFlight()) {
@@ -582,7 +583,8 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Returns whether the disk server session is lost and a request has been waiting for at least the given time.
+   * Returns whether the disk server session is lost and a request has been waiting for at least the
+   * given time.
    */
   public boolean isUnreachableFor(long nanos) {
     return detector.isSilentFor(nanos)

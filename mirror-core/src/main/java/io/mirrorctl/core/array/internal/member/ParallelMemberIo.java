@@ -149,7 +149,9 @@ public final class ParallelMemberIo {
   }
 
   /**
-   * Starts the operation like {@link #run}, but does not wait. The next call of {@link Batch#submit} starts the operation on all members.
+   * Starts the operation like {@link #run}, but does not wait. The next call of {@link
+   * Batch#submit} starts the operation on all members.
+   *
    * @param legs the members; must not be empty
    * @param ended called with the failures, on a thread that must not block
    */
@@ -187,7 +189,10 @@ public final class ParallelMemberIo {
         // Memory may have run out. Do not throw, because the requests for other members would stay
         // in the batch and be sent much later.
         LOG.log(
-            Level.WARNING, "{0}: cannot submit the request asynchronously, so a worker thread executes it: {1}", leg.member(), e);
+            Level.WARNING,
+            "{0}: cannot submit the request asynchronously, so a worker thread executes it: {1}",
+            leg.member(),
+            e);
       }
       bySteps.add(leg);
     }
@@ -234,7 +239,8 @@ public final class ParallelMemberIo {
   }
 
   /**
-   * Returns whether a member reports that the whole range contains zeroes. This method does not read the data. If the member cannot report its zeroed ranges, it is assumed to hold data.
+   * Returns whether a member reports that the whole range contains zeroes. This method does not
+   * read the data. If the member cannot report its zeroed ranges, it is assumed to hold data.
    */
   public static boolean isHole(MirrorLeg leg, SectorRange range) {
     List<BlockDevice.Extent> extents = new ArrayList<>();

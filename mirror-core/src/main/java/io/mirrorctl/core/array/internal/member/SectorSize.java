@@ -18,13 +18,15 @@ public record SectorSize(int bytes, Source source) {
   /** How the superblocks record a sector size. */
   public enum Source {
     /**
-     * The size is stored in md's {@code logical_block_size} field. Linux versions before 6.19 reject a superblock that sets {@code logical_block_size}.
+     * The size is stored in md's {@code logical_block_size} field. Linux versions before 6.19
+     * reject a superblock that sets {@code logical_block_size}.
      */
     MD_FIELD,
     /** The size is stored in the {@link SuperblockExtension}, which Linux ignores. */
     EXTENSION,
     /**
-     * The sector size is stored in the superblock extension, but may be wrong. The size was inferred from ambiguous evidence of how the array was used earlier.
+     * The sector size is stored in the superblock extension, but may be wrong. The size was
+     * inferred from ambiguous evidence of how the array was used earlier.
      */
     UNCERTAIN
   }
@@ -45,7 +47,9 @@ public record SectorSize(int bytes, Source source) {
   }
 
   /**
-   * Returns the superblock extension that records this size. The extension omits the size if md's {@code logical_block_size} field already holds it. A second copy of the size would become stale if an earlier release cleared md's field.
+   * Returns the superblock extension that records this size. The extension omits the size if md's
+   * {@code logical_block_size} field already holds it. A second copy of the size would become stale
+   * if an earlier release cleared md's field.
    */
   public SuperblockExtension extension(boolean expectsChecksums) {
     return new SuperblockExtension(
@@ -53,7 +57,9 @@ public record SectorSize(int bytes, Source source) {
   }
 
   /**
-   * Returns a warning if a member's sectors are larger than the recorded sector size. The warning is returned only if clients see the member's larger sector size, or may have seen it in the past.
+   * Returns a warning if a member's sectors are larger than the recorded sector size. The warning
+   * is returned only if clients see the member's larger sector size, or may have seen it in the
+   * past.
    */
   public Optional<String> warning(String array, int memberBytes, boolean shared) {
     if (memberBytes <= bytes) {

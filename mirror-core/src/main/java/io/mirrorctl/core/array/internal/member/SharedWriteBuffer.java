@@ -38,7 +38,8 @@ public final class SharedWriteBuffer {
   }
 
   /**
-   * Returns the data, which is valid only until the write completes. If {@code pin} has copied the data, this method returns the copy; otherwise it returns the caller's buffer.
+   * Returns the data, which is valid only until the write completes. If {@code pin} has copied the
+   * data, this method returns the copy; otherwise it returns the caller's buffer.
    */
   public synchronized ByteBuffer source() {
     return (pinned ? copy : callers).duplicate();

@@ -27,9 +27,7 @@ import org.jspecify.annotations.Nullable;
 public final class DiskFailureRecorder {
   private static final System.Logger LOG = System.getLogger(DiskFailureRecorder.class.getName());
 
-  /**
-   * The maximum number of failure reports to queue until the array's failure store is open.
-   */
+  /** The maximum number of failure reports to queue until the array's failure store is open. */
   private static final int MAX_PENDING = 256;
 
   private record Report(DiskId disk, DiskFailure failure, Instant time) {}
@@ -68,7 +66,10 @@ public final class DiskFailureRecorder {
   }
 
   /**
-   * Queues a failure report for a member. The array's event count went from {@code before} to {@code after} when the member was marked as failed. The event count on the member itself can be far lower than the array's. A takeover causes this difference: it advances the array's event count but skips members that are about to be failed.
+   * Queues a failure report for a member. The array's event count went from {@code before} to
+   * {@code after} when the member was marked as failed. The event count on the member itself can be
+   * far lower than the array's. A takeover causes this difference: it advances the array's event
+   * count but skips members that are about to be failed.
    */
   public void reportFailure(Member member, long before, long after) {
     long lastWritten = Math.min(before, member.superblock().events());

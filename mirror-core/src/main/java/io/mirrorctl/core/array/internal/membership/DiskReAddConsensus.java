@@ -9,9 +9,14 @@ import java.util.TreeSet;
 import java.util.function.UnaryOperator;
 
 /**
- * The protocol by which all nodes of an array agree to re-add a disk automatically. The agreement is stored in the {@link DiskFailureRecord}. Each node that has automatic re-add enabled registers in the failure record. Once a disk has been reachable for long enough, the node also records that it is ready to re-add the disk.
+ * The protocol by which all nodes of an array agree to re-add a disk automatically. The agreement
+ * is stored in the {@link DiskFailureRecord}. Each node that has automatic re-add enabled registers
+ * in the failure record. Once a disk has been reachable for long enough, the node also records that
+ * it is ready to re-add the disk.
  *
- * <p>A node that runs an earlier release never registers, so its presence suspends automatic re-adds. Automatic re-adds must be suspended because earlier releases do not record an operator's {@code fail} command.
+ * <p>A node that runs an earlier release never registers, so its presence suspends automatic
+ * re-adds. Automatic re-adds must be suspended because earlier releases do not record an operator's
+ * {@code fail} command.
  */
 public final class DiskReAddConsensus {
   private final ClusterPort cluster;
@@ -57,14 +62,16 @@ public final class DiskReAddConsensus {
   }
 
   /**
-   * Returns whether this node performs the re-add. The node with the lowest slot number performs the re-add.
+   * Returns whether this node performs the re-add. The node with the lowest slot number performs
+   * the re-add.
    */
   public boolean isInitiator() {
     return cluster.otherSlots().stream().allMatch(slot -> slot > cluster.slot());
   }
 
   /**
-   * Returns a copy of the stored set of nodes that includes or excludes this node, as requested. The copy omits nodes that no longer use the array.
+   * Returns a copy of the stored set of nodes that includes or excludes this node, as requested.
+   * The copy omits nodes that no longer use the array.
    */
   private Set<Long> withSelf(Set<Long> stored, boolean included) {
     Set<Long> nodes = new TreeSet<>(stored);

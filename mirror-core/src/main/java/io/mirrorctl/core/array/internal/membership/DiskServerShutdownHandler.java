@@ -20,9 +20,14 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
 /**
- * A handler that takes a member out of the array when the member's disk server announces a shutdown. See "Planned shutdown" in docs/protocols/fencing.md.
+ * A handler that takes a member out of the array when the member's disk server announces a
+ * shutdown. See "Planned shutdown" in docs/protocols/fencing.md.
  *
- * <p>The server keeps serving during the membership change, so no request times out or is abandoned. The handler marks a member as failed only under two conditions. First, another disk with a complete copy of the data must be responding. Second, the array must be able to re-add the member automatically later, using the bitmap. If the member cannot be marked as failed, the array waits for the server to restart.
+ * <p>The server keeps serving during the membership change, so no request times out or is
+ * abandoned. The handler marks a member as failed only under two conditions. First, another disk
+ * with a complete copy of the data must be responding. Second, the array must be able to re-add the
+ * member automatically later, using the bitmap. If the member cannot be marked as failed, the array
+ * waits for the server to restart.
  *
  * <p>Threading: any thread. One member is released at a time.
  */
@@ -89,7 +94,8 @@ public final class DiskServerShutdownHandler {
   }
 
   /**
-   * Returns whether a faulty member has reconnected and may soon be re-added. The automatic re-add needs a few seconds to notice a reconnected disk.
+   * Returns whether a faulty member has reconnected and may soon be re-added. The automatic re-add
+   * needs a few seconds to notice a reconnected disk.
    */
   private static boolean hasJustReconnected(MirrorLeg leg, List<ReAddStatus> failed) {
     MemberDevice device = leg.member().device();
@@ -113,7 +119,8 @@ public final class DiskServerShutdownHandler {
   }
 
   /**
-   * Returns whether the member's role would stay vacant if the member were marked as failed. A failed member can return only if no spare or replacement has taken over its role.
+   * Returns whether the member's role would stay vacant if the member were marked as failed. A
+   * failed member can return only if no spare or replacement has taken over its role.
    */
   private static boolean keepsRole(MemberSet set, MirrorLeg leg) {
     return set.notFaulty().stream()
@@ -151,7 +158,9 @@ public final class DiskServerShutdownHandler {
   }
 
   /**
-   * Returns the set with the member marked as faulty, if the array can still release the member. This method checks again whether the release is allowed, because the other copy of the data can fail during the change.
+   * Returns the set with the member marked as faulty, if the array can still release the member.
+   * This method checks again whether the release is allowed, because the other copy of the data can
+   * fail during the change.
    */
   private MemberSet without(MemberSet set, Member member) {
     if (!isReleasable(set, member)) {

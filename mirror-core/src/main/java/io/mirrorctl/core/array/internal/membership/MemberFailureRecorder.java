@@ -85,7 +85,8 @@ final class MemberFailureRecorder {
   }
 
   /**
-   * Starts recording the member failures, unless no failure needs recording or an attempt is already in progress.
+   * Starts recording the member failures, unless no failure needs recording or an attempt is
+   * already in progress.
    */
   void request() {
     if (running || !unsettled) {

@@ -130,7 +130,8 @@ public final class MemberIoQuiesceGate {
   }
 
   /**
-   * Returns whether I/O is suspended. The result is true as soon as a suspension is requested, even if requests are still in flight.
+   * Returns whether I/O is suspended. The result is true as soon as a suspension is requested, even
+   * if requests are still in flight.
    */
   boolean isHeld() {
     lock.lock();

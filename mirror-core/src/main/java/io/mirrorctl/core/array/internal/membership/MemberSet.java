@@ -117,7 +117,8 @@ public final class MemberSet {
   }
 
   /**
-   * Returns the members that have been added since the given earlier set, or that have started to receive writes since then.
+   * Returns the members that have been added since the given earlier set, or that have started to
+   * receive writes since then.
    */
   List<Member> incoming(MemberSet before) {
     List<MirrorLeg> first = newlyReceiving(before);
@@ -188,7 +189,8 @@ public final class MemberSet {
   }
 
   /**
-   * Splits the sectors at the boundaries of bad blocks. No returned range mixes valid and invalid sectors on the same member. Each returned range can therefore be read from a single member.
+   * Splits the sectors at the boundaries of bad blocks. No returned range mixes valid and invalid
+   * sectors on the same member. Each returned range can therefore be read from a single member.
    */
   public List<SectorRange> splitAtBadBlocks(BadBlockLog sectors) {
     return sectors.cutBy(inSync.stream().map(leg -> leg.member().badPieces(sectors)).toList());

@@ -23,7 +23,11 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 
 /**
- * The protocol that makes a new set of members durable on the disks and activates it (decision 2, invariants I5 and I11). First, the new event count is stored in the bitmap's header and I/O is suspended. Next, superblocks with the new event count are made durable on every remaining member. Finally, the new set is activated and I/O resumes. If a member fails during a change, the change starts again and also excludes that member.
+ * The protocol that makes a new set of members durable on the disks and activates it (decision 2,
+ * invariants I5 and I11). First, the new event count is stored in the bitmap's header and I/O is
+ * suspended. Next, superblocks with the new event count are made durable on every remaining member.
+ * Finally, the new set is activated and I/O resumes. If a member fails during a change, the change
+ * starts again and also excludes that member.
  *
  * <p>Threading: {@link MemberSetManager} runs one change at a time.
  */
@@ -38,7 +42,9 @@ public final class MemberSetCommitter {
     void prepare(long events) throws IOException;
 
     /**
-     * Writes the data that must be on the members before the event count advances in any superblock. Returns the members that could not be written.
+     * Writes the data that must be on the members before the event count advances in any
+     * superblock. Returns the members that could not be written.
+     *
      * @param incomplete the members that remain in use although they lack a write
      */
     List<ParallelMemberIo.Failure> introduce(
@@ -48,7 +54,8 @@ public final class MemberSetCommitter {
     List<ParallelMemberIo.Failure> writeSuperblocks(MemberSet before, MemberSet next);
 
     /**
-     * Records the excluded members in the superblocks. Called after all nodes have adopted the new set of members.
+     * Records the excluded members in the superblocks. Called after all nodes have adopted the new
+     * set of members.
      */
     List<ParallelMemberIo.Failure> conclude(MemberSet set);
 
@@ -74,18 +81,18 @@ public final class MemberSetCommitter {
   /** The highest event count that any superblock may have. Used by one change at a time. */
   private volatile long newestEvents;
 
-  /**
-   * Whether a failed change of members may have been written to some of the disks.
-   */
+  /** Whether a failed change of members may have been written to some of the disks. */
   private volatile boolean halfDone;
 
   /**
-   * The number of running urgent operations. An operation is urgent if all nodes have suspended their I/O and are waiting for it to access the members.
+   * The number of running urgent operations. An operation is urgent if all nodes have suspended
+   * their I/O and are waiting for it to access the members.
    */
   private final AtomicInteger urgent = new AtomicInteger();
 
   /**
-   * The number of urgent operations in progress that read what other nodes have written. An urgent operation is one that accesses the members while all nodes have suspended I/O.
+   * The number of urgent operations in progress that read what other nodes have written. An urgent
+   * operation is one that accesses the members while all nodes have suspended I/O.
    */
   private final AtomicInteger readings = new AtomicInteger();
 
@@ -216,7 +223,8 @@ public final class MemberSetCommitter {
     }
 
     /**
-     * Computes the next set of members. The locks are not held, because the computation may read from a disk.
+     * Computes the next set of members. The locks are not held, because the computation may read
+     * from a disk.
      */
     private MemberSet next() throws IOException {
       Losses lost = members.unrecordedLosses();
@@ -330,7 +338,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Runs an operation on the members while I/O is suspended on all nodes. Members that do not respond in time are abandoned.
+   * Runs an operation on the members while I/O is suspended on all nodes. Members that do not
+   * respond in time are abandoned.
    */
   <T> T urgently(Urgent<T> work) throws IOException {
     urgent.incrementAndGet();
@@ -346,7 +355,9 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Runs an operation like {@link #urgently}, but abandons even the last in-sync member if that member does not respond. Abandoning the last member is acceptable because the other nodes can continue without this node.
+   * Runs an operation like {@link #urgently}, but abandons even the last in-sync member if that
+   * member does not respond. Abandoning the last member is acceptable because the other nodes can
+   * continue without this node.
    */
   public <T> T reading(Urgent<T> work) throws IOException {
     readings.incrementAndGet();
@@ -391,7 +402,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Makes one attempt to commit the change, and returns whether the change is durable and active. A result of false means that a member has failed and is now marked for exclusion (condemned).
+   * Makes one attempt to commit the change, and returns whether the change is durable and active. A
+   * result of false means that a member has failed and is now marked for exclusion (condemned).
    */
   private boolean attempt(MemberSetManager.Step step) throws IOException {
     MemberSet before = members.current();
@@ -432,7 +444,9 @@ public final class MemberSetCommitter {
 
   /**
    * Adopts a member set that another node has written to the superblocks. I/O must be suspended.
-   * @return the members that remain in the set although this node had marked them for exclusion and stopped sending them requests
+   *
+   * @return the members that remain in the set although this node had marked them for exclusion and
+   *     stopped sending them requests
    */
   public List<MirrorLeg> adopt(MemberSet next) {
     MemberSet before = members.current();

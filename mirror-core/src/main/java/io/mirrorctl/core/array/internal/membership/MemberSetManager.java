@@ -36,13 +36,20 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
- * The holder of the current {@link MemberSet}, and the only class that may change it (decision 2, invariants I5 and I11).
+ * The holder of the current {@link MemberSet}, and the only class that may change it (decision 2,
+ * invariants I5 and I11).
  *
- * <p>Changes run one at a time. {@link MemberSetCommitter} makes each change durable and activates it.
+ * <p>Changes run one at a time. {@link MemberSetCommitter} makes each change durable and activates
+ * it.
  *
- * <p>A member that has failed is immediately <em>condemned</em>, which means that it receives no more requests. After a member fails, no write is acknowledged until the superblocks record the failure. {@link MemberFailureRecorder} requests the change of members that records a failure. The last in-sync member is never condemned. {@link UnresponsiveDiskPolicy} decides how to handle disks that are unresponsive but have not failed.
+ * <p>A member that has failed is immediately <em>condemned</em>, which means that it receives no
+ * more requests. After a member fails, no write is acknowledged until the superblocks record the
+ * failure. {@link MemberFailureRecorder} requests the change of members that records a failure. The
+ * last in-sync member is never condemned. {@link UnresponsiveDiskPolicy} decides how to handle
+ * disks that are unresponsive but have not failed.
  *
- * <p>Threading: safe to call from any thread. A caller that has entered the {@link MemberIoQuiesceGate} must not call a method that waits.
+ * <p>Threading: safe to call from any thread. A caller that has entered the {@link
+ * MemberIoQuiesceGate} must not call a method that waits.
  */
 public final class MemberSetManager {
   /**
@@ -51,14 +58,16 @@ public final class MemberSetManager {
   record Proposal(MemberSet set, Losses losses) {}
 
   /**
-   * A change to the member set. Pending member failures are applied to the set before this change receives it.
+   * A change to the member set. Pending member failures are applied to the set before this change
+   * receives it.
    */
   @FunctionalInterface
   public interface Step {
     MemberSet apply(MemberSet set) throws IOException;
 
     /**
-     * Returns the device numbers of the members that this step marks as failed, although they may be healthy.
+     * Returns the device numbers of the members that this step marks as failed, although they may
+     * be healthy.
      */
     default Set<Integer> failing() {
       return Set.of();
@@ -74,7 +83,8 @@ public final class MemberSetManager {
   private final ReentrantLock lock = new ReentrantLock();
 
   /**
-   * The members whose failure is not recorded yet. The manager's lock guards this field and also keeps the member set from changing.
+   * The members whose failure is not recorded yet. The manager's lock guards this field and also
+   * keeps the member set from changing.
    */
   private final UnrecordedMemberFailures condemned = new UnrecordedMemberFailures();
 
@@ -86,7 +96,8 @@ public final class MemberSetManager {
   private final AtomicLong losses = new AtomicLong();
 
   /**
-   * Whether any write has failed to reach a member since the set of members last changed. Set only by requests that have entered the {@link MemberIoQuiesceGate}.
+   * Whether any write has failed to reach a member since the set of members last changed. Set only
+   * by requests that have entered the {@link MemberIoQuiesceGate}.
    */
   private volatile boolean missed;
 
@@ -174,7 +185,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Stops using a member. A result of true means that a membership change has been requested to record the failure.
+   * Stops using a member. A result of true means that a membership change has been requested to
+   * record the failure.
+   *
    * @param next the member's next state: faulty, or recovering if its unflushed writes were lost
    * @return false if the member is the last in-sync member, which remains in use
    */
@@ -204,7 +217,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Classifies a failure. For a local disk, the error code alone can suggest the wrong cause. An unplugged device reports the same error as a bad sector. A truncated file is reported as gone, but has actually lost data.
+   * Classifies a failure. For a local disk, the error code alone can suggest the wrong cause. An
+   * unplugged device reports the same error as a bad sector. A truncated file is reported as gone,
+   * but has actually lost data.
    */
   private static DiskFailureCause causeOf(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();
@@ -268,7 +283,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns whether a proposed member set would have to rely on the given member as its last usable in-sync member. Returns false if no member set is proposed. The caller must hold the lock.
+   * Returns whether a proposed member set would have to rely on the given member as its last usable
+   * in-sync member. Returns false if no member set is proposed. The caller must hold the lock.
    */
   boolean isProposedAsLast(Member member) {
     return !condemned.othersRemain(proposed, member);
@@ -299,7 +315,10 @@ public final class MemberSetManager {
   }
 
   /**
-   * Records that a write did not reach every member to which it was sent. A missed write matters for a member that is being rebuilt, because the rebuild may already have passed that range. The caller must have entered the {@link MemberIoQuiesceGate}, so that no change of members can intervene.
+   * Records that a write did not reach every member to which it was sent. A missed write matters
+   * for a member that is being rebuilt, because the rebuild may already have passed that range. The
+   * caller must have entered the {@link MemberIoQuiesceGate}, so that no change of members can
+   * intervene.
    */
   public void missed() {
     missed = true;
@@ -323,7 +342,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Waits until all repaired sectors have been removed from the bad-block logs on disk. If the power failed before the logs are updated, the write that repaired the sectors would be lost.
+   * Waits until all repaired sectors have been removed from the bad-block logs on disk. If the
+   * power failed before the logs are updated, the write that repaired the sectors would be lost.
    */
   public void recordRepairedSectors() throws IOException {
     if (current.hasRepairedSectors()) {
@@ -332,8 +352,11 @@ public final class MemberSetManager {
   }
 
   /**
-   * Removes sectors from the bad-block logs of a clustered array, on all nodes. A log is left unchanged if the removal would split a range and the log has no room for the extra entry.
-   * @param held the array sectors that each member stores durably; the caller must hold the range lock for these sectors
+   * Removes sectors from the bad-block logs of a clustered array, on all nodes. A log is left
+   * unchanged if the removal would split a range and the log has no room for the extra entry.
+   *
+   * @param held the array sectors that each member stores durably; the caller must hold the range
+   *     lock for these sectors
    */
   public void unlog(Map<Member, BadBlockLog> held) throws IOException {
     Map<Member, BadBlockLog> good = new LinkedHashMap<>(held);
@@ -360,7 +383,9 @@ public final class MemberSetManager {
 
   /**
    * Applies one change to the set of members, unless the change is unnecessary.
-   * @param isDone returns true if the change is unnecessary; evaluated while no other node can change the member set
+   *
+   * @param isDone returns true if the change is unnecessary; evaluated while no other node can
+   *     change the member set
    */
   public MemberSet change(Step step, BooleanSupplier isDone) throws IOException {
     return inSequence(() -> transact(step, isDone));
@@ -413,7 +438,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Resumes I/O after a change of members has completed on all nodes. Until the change completes, other nodes could still continue with a removed member. A write that skips the removed member must therefore be acknowledged only after the change has completed.
+   * Resumes I/O after a change of members has completed on all nodes. Until the change completes,
+   * other nodes could still continue with a removed member. A write that skips the removed member
+   * must therefore be acknowledged only after the change has completed.
    */
   public void resume() {
     // Update the in-memory superblocks to match those written by the node that made the change.
@@ -431,7 +458,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Proposes the next member set. While the proposal is pending, its last in-sync member cannot be marked as failed.
+   * Proposes the next member set. While the proposal is pending, its last in-sync member cannot be
+   * marked as failed.
    */
   Proposal propose(Step step, long events) throws IOException {
     lock.lock();
@@ -451,7 +479,9 @@ public final class MemberSetManager {
 
   /**
    * Activates a member set that has already been written to the superblocks.
-   * @return the set's in-sync members if all of them were abandoned in the meantime, in which case the set is not activated
+   *
+   * @return the set's in-sync members if all of them were abandoned in the meantime, in which case
+   *     the set is not activated
    */
   List<ParallelMemberIo.Failure> use(MemberSet next) {
     lock.lock();
@@ -499,14 +529,17 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns the device numbers of the members that have a pending failure and will not stay in sync.
+   * Returns the device numbers of the members that have a pending failure and will not stay in
+   * sync.
    */
   Set<Integer> condemnedNumbers() {
     return numbers(verdict -> !verdict.stays());
   }
 
   /**
-   * Returns the numbers of the members whose failure is confirmed but not recorded yet. The result includes only members that will not stay in sync. The result omits members that may still work on other nodes.
+   * Returns the numbers of the members whose failure is confirmed but not recorded yet. The result
+   * includes only members that will not stay in sync. The result omits members that may still work
+   * on other nodes.
    */
   public Set<Integer> confirmedNumbers() {
     return numbers(Verdict::isFinal);
@@ -521,7 +554,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns whether a previously unresponsive member has now completed all its requests. The result is always false if the member had any other fault besides being unresponsive. This method may take several seconds.
+   * Returns whether a previously unresponsive member has now completed all its requests. The result
+   * is always false if the member had any other fault besides being unresponsive. This method may
+   * take several seconds.
    */
   public boolean isBack(int number) {
     return locked(() -> condemned.silent(number))
@@ -568,7 +603,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Starts a change of members on this node to record any failures that another node left unrecorded.
+   * Starts a change of members on this node to record any failures that another node left
+   * unrecorded.
    */
   public void settleLeftOver() {
     update(recorder::request);
@@ -576,7 +612,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Stops using a member, as {@link #condemn} does. The member may already have a pending failure that would have kept it in the array. In that case, this method replaces the pending failure and marks the member as faulty.
+   * Stops using a member, as {@link #condemn} does. The member may already have a pending failure
+   * that would have kept it in the array. In that case, this method replaces the pending failure
+   * and marks the member as faulty.
    */
   boolean condemnAgain(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();

@@ -46,7 +46,8 @@ public final class RemovedDiskIoTracker {
   }
 
   /**
-   * Returns a disk that may still be modified by requests in flight. The search covers the disks in the given set and the disks that have been removed.
+   * Returns a disk that may still be modified by requests in flight. The search covers the disks in
+   * the given set and the disks that have been removed.
    */
   public synchronized Optional<Member> withRequestsInFlight(MemberSet set) {
     return Stream.concat(set.legs().stream().map(MirrorLeg::member), members.stream())

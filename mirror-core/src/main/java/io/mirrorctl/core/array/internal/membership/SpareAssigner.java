@@ -40,10 +40,7 @@ public final class SpareAssigner {
       changes.execute(this::fill);
     } catch (RuntimeException | OutOfMemoryError noThread) {
       attempts.decrementAndGet();
-      LOG.log(
-          Level.WARNING,
-          "cannot start the thread that activates a spare: {0}",
-          noThread);
+      LOG.log(Level.WARNING, "cannot start the thread that activates a spare: {0}", noThread);
     }
   }
 
@@ -75,7 +72,9 @@ public final class SpareAssigner {
   }
 
   /**
-   * Returns the given set with spares assigned to its vacant roles, as part of an unrelated change. In a clustered array, spares are activated only by a dedicated change. A node may refuse a spare that it cannot reach, and the refusal must not block an unrelated change.
+   * Returns the given set with spares assigned to its vacant roles, as part of an unrelated change.
+   * In a clustered array, spares are activated only by a dedicated change. A node may refuse a
+   * spare that it cannot reach, and the refusal must not block an unrelated change.
    */
   MemberSet filledIn(MemberSet set) {
     return areTaken && !shared ? set.withRolesFilled() : set;

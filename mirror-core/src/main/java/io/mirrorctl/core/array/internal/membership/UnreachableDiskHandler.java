@@ -11,9 +11,15 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * The policy that fails a member of a shared array when no node can reach the member's disk server. With this policy, a dead host stalls clients for only one session timeout. {@link UnresponsiveDiskPolicy} has a longer timeout and handles all other cases, such as a server that is connected but slow.
+ * The policy that fails a member of a shared array when no node can reach the member's disk server.
+ * With this policy, a dead host stalls clients for only one session timeout. {@link
+ * UnresponsiveDiskPolicy} has a longer timeout and handles all other cases, such as a server that
+ * is connected but slow.
  *
- * <p>The policy is suspended while this node lacks a lease or another available copy of the data. Each suspension is followed by a short grace period, during which no disk is failed. The grace period matters after a network outage: the first disk to reconnect must not cause the other disks to be failed.
+ * <p>The policy is suspended while this node lacks a lease or another available copy of the data.
+ * Each suspension is followed by a short grace period, during which no disk is failed. The grace
+ * period matters after a network outage: the first disk to reconnect must not cause the other disks
+ * to be failed.
  *
  * <p>Threading: any thread.
  */

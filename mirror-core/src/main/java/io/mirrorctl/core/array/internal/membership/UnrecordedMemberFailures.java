@@ -181,7 +181,8 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Returns a member's state after a failure. A member stays in the array if its only failure was the loss of unflushed writes.
+     * Returns a member's state after a failure. A member stays in the array if its only failure was
+     * the loss of unflushed writes.
      */
     static MemberState stateAfter(ParallelMemberIo.Failure failure) {
       if (!failure.isCacheLoss()) {
@@ -210,22 +211,19 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Returns whether the member keeps its current state and only adds sectors to its bad-block log.
+     * Returns whether the member keeps its current state and only adds sectors to its bad-block
+     * log.
      */
     boolean stays() {
       return !bad.isEmpty();
     }
 
-    /**
-     * Returns whether all nodes have stopped using the member, or are about to stop.
-     */
+    /** Returns whether all nodes have stopped using the member, or are about to stop. */
     boolean isFinal() {
       return !stays() && !isSuspect();
     }
 
-    /**
-     * Returns whether the member remains in use although it has lost acknowledged writes.
-     */
+    /** Returns whether the member remains in use although it has lost acknowledged writes. */
     boolean isIncomplete() {
       return !stays() && next.receives();
     }
@@ -242,7 +240,8 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * The member failures that are recorded together in one change of the member set. Each failure is mapped to its consequence for the member.
+   * The member failures that are recorded together in one change of the member set. Each failure is
+   * mapped to its consequence for the member.
    */
   record Losses(ImmutableMap<Member, Verdict> verdicts) {
 
@@ -269,7 +268,9 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Adds the bad sectors to the members' bad-block logs. A sector is not logged if it is bad on all members of the next set. A client that writes to an unlogged bad sector runs into the fault and receives the error.
+     * Adds the bad sectors to the members' bad-block logs. A sector is not logged if it is bad on
+     * all members of the next set. A client that writes to an unlogged bad sector runs into the
+     * fault and receives the error.
      */
     void logBadBlocks(MemberSet next) {
       for (MirrorLeg leg : next.legs()) {

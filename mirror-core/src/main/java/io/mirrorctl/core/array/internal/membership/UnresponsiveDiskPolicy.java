@@ -20,7 +20,10 @@ import java.util.concurrent.TimeUnit;
 /**
  * The policy for members whose disks are unresponsive or are known to be gone.
  *
- * <p>If a disk has not responded for a long time, all nodes mark it as failed, including nodes that can still reach it. An unresponsive disk must be excluded everywhere because the requests in flight could modify it at any later time. For a remote disk, this node asks the other nodes first, because it is more likely that only this node has lost its connection.
+ * <p>If a disk has not responded for a long time, all nodes mark it as failed, including nodes that
+ * can still reach it. An unresponsive disk must be excluded everywhere because the requests in
+ * flight could modify it at any later time. For a remote disk, this node asks the other nodes
+ * first, because it is more likely that only this node has lost its connection.
  *
  * <p>Threading: safe to call from any thread, but calls to {@link #poll} must not overlap.
  */
@@ -32,7 +35,8 @@ public final class UnresponsiveDiskPolicy {
   private final ClusterPort cluster;
 
   /**
-   * The time at which each member was first found to be disconnected while another member was still healthy.
+   * The time at which each member was first found to be disconnected while another member was still
+   * healthy.
    */
   private Map<Member, Long> disconnectedSince = Map.of();
 
@@ -128,7 +132,8 @@ public final class UnresponsiveDiskPolicy {
   }
 
   /**
-   * Returns whether all other in-sync members are known to be gone, which makes this member the last one. If the last in-sync member failed, no other member could record the failure.
+   * Returns whether all other in-sync members are known to be gone, which makes this member the
+   * last one. If the last in-sync member failed, no other member could record the failure.
    */
   private boolean areAllOthersGone(MirrorLeg leg) {
     Member member = leg.member();
@@ -147,9 +152,12 @@ public final class UnresponsiveDiskPolicy {
   }
 
   /**
-   * Fails members that are known to be gone, even while no client uses the array. A member is failed only while another in-sync member is healthy, because the healthy member has to record the failure. An idle array keeps all its members if all its disk servers go down together.
+   * Fails members that are known to be gone, even while no client uses the array. A member is
+   * failed only while another in-sync member is healthy, because the healthy member has to record
+   * the failure. An idle array keeps all its members if all its disk servers go down together.
    *
-   * <p>This method does not read from a disconnected disk. A read from a disconnected disk would fail that disk much later, when the other members may be offline too.
+   * <p>This method does not read from a disconnected disk. A read from a disconnected disk would
+   * fail that disk much later, when the other members may be offline too.
    */
   public void poll() {
     Map<Member, Long> before = disconnectedSince;

@@ -17,7 +17,11 @@ import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 
 /**
- * The procedure that replaces the bitmap on the members when an array stops. To replace an existing bitmap, the array must stop twice, because the old and the new bitmap would occupy the same location. The old bitmap is removed when the array first stops, and the new bitmap is created when it stops again. The bitmap slots are written before the superblocks. The superblocks determine which bitmap is in effect.
+ * The procedure that replaces the bitmap on the members when an array stops. To replace an existing
+ * bitmap, the array must stop twice, because the old and the new bitmap would occupy the same
+ * location. The old bitmap is removed when the array first stops, and the new bitmap is created
+ * when it stops again. The bitmap slots are written before the superblocks. The superblocks
+ * determine which bitmap is in effect.
  */
 public final class BitmapReplacement {
   private final NextBitmap next;
@@ -75,7 +79,8 @@ public final class BitmapReplacement {
   }
 
   /**
-   * Returns whether the new bitmap displaces the bad-block log. Linux keeps no bad-block log on clustered arrays.
+   * Returns whether the new bitmap displaces the bad-block log. Linux keeps no bad-block log on
+   * clustered arrays.
    */
   private boolean isOverLog(Superblock own) {
     long log = own.superOffset() + own.bblogOffset();

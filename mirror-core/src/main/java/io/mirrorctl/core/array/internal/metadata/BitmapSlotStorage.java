@@ -138,7 +138,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Makes this node responsible for all slots of the bitmap. The slots other than this node's own are empty.
+   * Makes this node responsible for all slots of the bitmap. The slots other than this node's own
+   * are empty.
    */
   public void ownAllSlots() {
     ownsAll = true;
@@ -184,7 +185,10 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Clears the unused bitmap slots on a member that is not in sync. The trace ({@code RollbackDetectionCounter}) of each cleared slot is copied from the in-sync members. Without these counters, the member would be mistaken for a restored snapshot after its next failure.
+   * Clears the unused bitmap slots on a member that is not in sync. The trace ({@code
+   * RollbackDetectionCounter}) of each cleared slot is copied from the in-sync members. Without
+   * these counters, the member would be mistaken for a restored snapshot after its next failure.
+   *
    * @param inUse the slots of other nodes
    */
   void vacate(Member member, BitmapHeader own, Set<Integer> inUse) throws IOException {
@@ -199,7 +203,10 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Reads the traces (counters that detect a rollback) from the in-sync members, and returns the highest one for each bitmap slot. Read errors are ignored, because an error on an in-sync member must not cause the new member to fail. At worst, a trace that could not be read causes a full rebuild later.
+   * Reads the traces (counters that detect a rollback) from the in-sync members, and returns the
+   * highest one for each bitmap slot. Read errors are ignored, because an error on an in-sync
+   * member must not cause the new member to fail. At worst, a trace that could not be read causes a
+   * full rebuild later.
    */
   private RollbackDetectionCounter[] inSyncTraces(int slots) {
     var traces = new RollbackDetectionCounter[slots];
@@ -243,7 +250,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Copies another node's slot from an in-sync member to a new member. The slot's owner normally rewrites the slot when it learns of the new member. However, a node that is about to leave with bits set does not rewrite its slot. The copy preserves the bits of such a node.
+   * Copies another node's slot from an in-sync member to a new member. The slot's owner normally
+   * rewrites the slot when it learns of the new member. However, a node that is about to leave with
+   * bits set does not rewrite its slot. The copy preserves the bits of such a node.
    */
   private void copySlot(int number, BitmapArea area, Member to) throws IOException {
     IOException failure =
@@ -293,7 +302,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Merges the bits of a slot on one disk into the bitmap. If the slot was written for a different array size, its bits are used for the chunks that it covers. Chunks beyond the end of the stored slot are marked as needing a resync.
+   * Merges the bits of a slot on one disk into the bitmap. If the slot was written for a different
+   * array size, its bits are used for the chunks that it covers. Chunks beyond the end of the
+   * stored slot are marked as needing a resync.
    */
   public static void loadSlot(
       CandidateDisk candidate, int slot, WriteIntentBitmap bitmap, boolean tracked)
@@ -320,7 +331,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Raises events_cleared in this node's slot to the highest value of any slot. Copying the highest value keeps it from being lost when another node's slot is cleared.
+   * Raises events_cleared in this node's slot to the highest value of any slot. Copying the highest
+   * value keeps it from being lost when another node's slot is cleared.
    */
   public void keepEventsCleared(WriteIntentBitmap bitmap) throws IOException {
     long cleared = eventsClearedByOthers();
@@ -356,7 +368,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Returns the highest rollback-detection counter (trace) that any in-sync member stores for a bitmap slot.
+   * Returns the highest rollback-detection counter (trace) that any in-sync member stores for a
+   * bitmap slot.
    */
   private RollbackDetectionCounter traceOf(int other) throws IOException {
     RollbackDetectionCounter last = RollbackDetectionCounter.NONE;

@@ -28,7 +28,11 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The registry of the disks that an array expects to find behind its member devices. After a lost connection, the responding device must {@linkplain MemberVerifier prove} that it is the expected disk. The array treats a disk as offline if this proof fails. Local disks have no connection to lose, so they are {@linkplain #check checked} periodically. A local disk can change if its file is overwritten with another file, or if its volume is given different storage.
+ * The registry of the disks that an array expects to find behind its member devices. After a lost
+ * connection, the responding device must {@linkplain MemberVerifier prove} that it is the expected
+ * disk. The array treats a disk as offline if this proof fails. Local disks have no connection to
+ * lose, so they are {@linkplain #check checked} periodically. A local disk can change if its file
+ * is overwritten with another file, or if its volume is given different storage.
  *
  * <p>Threading: safe to call from any thread. No lock is held while a disk is read.
  */
@@ -39,7 +43,8 @@ public final class DiskIdentityMonitor {
   private static final long CHECK_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * How long a disk may lack the writes of other nodes. This grace period is long enough for a node that has lost access to a disk to stop using the array.
+   * How long a disk may lack the writes of other nodes. This grace period is long enough for a node
+   * that has lost access to a disk to stop using the array.
    */
   private static final long LAG_GRACE_NANOS = TimeUnit.SECONDS.toNanos(60);
 
@@ -51,11 +56,13 @@ public final class DiskIdentityMonitor {
      */
     BRIEF,
     /**
-     * Checks that the disk contains the writes of other nodes as well as this node's writes. Missing writes of other nodes are reported only after a grace period.
+     * Checks that the disk contains the writes of other nodes as well as this node's writes.
+     * Missing writes of other nodes are reported only after a grace period.
      */
     PATIENT,
     /**
-     * Also checks that the disk contains the writes of other nodes. The extra check detects a disk that is only a copy of the member.
+     * Also checks that the disk contains the writes of other nodes. The extra check detects a disk
+     * that is only a copy of the member.
      */
     CLOSE
   }
@@ -83,7 +90,10 @@ public final class DiskIdentityMonitor {
   }
 
   /**
-   * Records which disk the device is expected to lead to. The disk does not need to have a superblock yet. If the connection is lost before the superblock is written, the operation on the disk fails.
+   * Records which disk the device is expected to lead to. The disk does not need to have a
+   * superblock yet. If the connection is lost before the superblock is written, the operation on
+   * the disk fails.
+   *
    * @param uuid the disk's device UUID
    */
   public void add(BlockDevice device, UUID uuid) {
@@ -100,7 +110,9 @@ public final class DiskIdentityMonitor {
   }
 
   /**
-   * Starts monitoring the identity of a member whose superblock has already been read. The disk is verified immediately, because the device may have reconnected since the superblock was read.
+   * Starts monitoring the identity of a member whose superblock has already been read. The disk is
+   * verified immediately, because the device may have reconnected since the superblock was read.
+   *
    * @throws ArrayException if the device now refers to a different disk
    */
   public void add(Member member) throws ArrayException {
@@ -197,7 +209,9 @@ public final class DiskIdentityMonitor {
     private volatile long lookedAt = ticker.read();
 
     /**
-     * The time at which the disk was first seen to lag. A disk lags if it has all of this node's writes but lacks writes from other nodes. The value is null while the disk has the other nodes' writes.
+     * The time at which the disk was first seen to lag. A disk lags if it has all of this node's
+     * writes but lacks writes from other nodes. The value is null while the disk has the other
+     * nodes' writes.
      */
     private volatile @Nullable Long laggingSince;
 

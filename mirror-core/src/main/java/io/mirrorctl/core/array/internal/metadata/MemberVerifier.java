@@ -25,9 +25,13 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A check that a disk is the member that an array expects. The check examines the disk's superblock and bitmap. The check only reads, and holds no lock while reading.
+ * A check that a disk is the member that an array expects. The check examines the disk's superblock
+ * and bitmap. The check only reads, and holds no lock while reading.
  *
- * <p>A member in use must have the latest event count and the latest {@link RollbackDetectionCounter} of each slot. Older values reveal a disk that was restored from a snapshot and therefore lacks writes. For a disk that is not in use, only the UUIDs matter, because the disk is rebuilt when it returns.
+ * <p>A member in use must have the latest event count and the latest {@link
+ * RollbackDetectionCounter} of each slot. Older values reveal a disk that was restored from a
+ * snapshot and therefore lacks writes. For a disk that is not in use, only the UUIDs matter,
+ * because the disk is rebuilt when it returns.
  */
 public final class MemberVerifier {
   private final MemberSetManager members;
@@ -160,7 +164,9 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns the number of a bitmap slot whose trace (the counter that detects a rollback) is too old on this disk. A trace is too old if it is lower than the value that all members should have.
+   * Returns the number of a bitmap slot whose trace (the counter that detects a rollback) is too
+   * old on this disk. A trace is too old if it is lower than the value that all members should
+   * have.
    */
   private Optional<Integer> lackingSlot(
       BlockDevice disk, Superblock found, Member member, boolean closely) throws IOException {
@@ -209,7 +215,9 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns, for each bitmap slot, the trace (the counter that detects a rollback) that all members should have reached. The value is 0 for a slot that has no trace. The traces are read from a member that responds immediately.
+   * Returns, for each bitmap slot, the trace (the counter that detects a rollback) that all members
+   * should have reached. The value is 0 for a slot that has no trace. The traces are read from a
+   * member that responds immediately.
    */
   private long[] onAll(Member judged, BitmapGeometry geometry) {
     long[] least = new long[bitmap.header().slots()];

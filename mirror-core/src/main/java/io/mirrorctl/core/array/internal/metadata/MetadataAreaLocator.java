@@ -49,7 +49,8 @@ public final class MetadataAreaLocator {
   }
 
   /**
-   * Returns the location of a member's damage record, or empty if the member has no room for a record.
+   * Returns the location of a member's damage record, or empty if the member has no room for a
+   * record.
    */
   public Optional<DamageRecordArea> damageArea(Member member) {
     Superblock own = member.superblock();

@@ -59,7 +59,8 @@ public final class SuperblockWriter {
   private volatile Optional<ChecksumArea> checksums = Optional.empty();
 
   /**
-   * Whether the superblocks must record checksums as enabled, even if the array is not updating checksums at the moment.
+   * Whether the superblocks must record checksums as enabled, even if the array is not updating
+   * checksums at the moment.
    */
   private volatile boolean checksumsPending;
 
@@ -86,7 +87,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Sets the checksum area. All superblocks that are written from now on derive {@link Superblock#keepsChecksums} from this area.
+   * Sets the checksum area. All superblocks that are written from now on derive {@link
+   * Superblock#keepsChecksums} from this area.
    */
   public void keepsChecksums(Optional<ChecksumArea> area) {
     checksums = area;
@@ -104,9 +106,7 @@ public final class SuperblockWriter {
     return resizeListener.filter(_ -> before.sizeSectors() != next.sizeSectors());
   }
 
-  /**
-   * Sets the bitmap that later superblock writes will record.
-   */
+  /** Sets the bitmap that later superblock writes will record. */
   public void changeBitmap(BitmapReplacement change) {
     kind = change.kind();
     bitmapChange = Optional.of(change);
@@ -134,7 +134,9 @@ public final class SuperblockWriter {
   /**
    * Returns the creation time to write, without the microseconds that earlier releases stored.
    *
-   * <p>The mdadm tool refuses to assemble disks whose creation times differ. To keep the creation times equal, this method retains the microseconds as long as a member is missing or faulty. Once the microseconds are gone from one member, they are removed from all other members too.
+   * <p>The mdadm tool refuses to assemble disks whose creation times differ. To keep the creation
+   * times equal, this method retains the microseconds as long as a member is missing or faulty.
+   * Once the microseconds are gone from one member, they are removed from all other members too.
    */
   private static long ctime(Superblock own, MemberSet set) {
     long seconds = own.ctimeSeconds();
@@ -153,7 +155,9 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Brings the event count of each lagging member up to date if the member is about to be rebuilt. The next {@link #write} lists the lagging members as active. An active member with a low event count would look stale.
+   * Brings the event count of each lagging member up to date if the member is about to be rebuilt.
+   * The next {@link #write} lists the lagging members as active. An active member with a low event
+   * count would look stale.
    */
   public List<ParallelMemberIo.Failure> catchUp(MemberSet set) {
     Superblock newest = newest(set);
@@ -163,11 +167,19 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Writes the superblocks, starting with the in-sync members. If all writes to in-sync members fail, this method skips the spares and the rebuilding members. A higher event count on a spare or a rebuilding member would make the in-sync members look stale.
+   * Writes the superblocks, starting with the in-sync members. If all writes to in-sync members
+   * fail, this method skips the spares and the rebuilding members. A higher event count on a spare
+   * or a rebuilding member would make the in-sync members look stale.
    *
-   * <p>In-sync members with a lagging event count are written first. The write order keeps every member within one event of the others, even if this node dies between two writes. A member that lags by two events would look stale. If several members lag, they are first brought up to the event count of the up-to-date members.
+   * <p>In-sync members with a lagging event count are written first. The write order keeps every
+   * member within one event of the others, even if this node dies between two writes. A member that
+   * lags by two events would look stale. If several members lag, they are first brought up to the
+   * event count of the up-to-date members.
+   *
    * @param before the member set that the superblocks record now
-   * @param concludes whether a call to {@link #conclude} follows. If true, the superblocks of the in-sync members only mark the departing members as leaving. The array cannot yet start without a member that is only marked as leaving
+   * @param concludes whether a call to {@link #conclude} follows. If true, the superblocks of the
+   *     in-sync members only mark the departing members as leaving. The array cannot yet start
+   *     without a member that is only marked as leaving
    */
   public List<ParallelMemberIo.Failure> write(MemberSet before, MemberSet set, boolean concludes) {
     ImmutableIntArray roles = roles(before, set);
@@ -228,7 +240,9 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the interim superblock for a member that is to be rebuilt. The member keeps the interim superblock until the other members' superblocks list the member as active. The interim superblock states that the member holds no data.
+   * Returns the interim superblock for a member that is to be rebuilt. The member keeps the interim
+   * superblock until the other members' superblocks list the member as active. The interim
+   * superblock states that the member holds no data.
    */
   private static Superblock caughtUp(MirrorLeg leg, Superblock newest) {
     Superblock.Builder next =
@@ -244,7 +258,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Records in the superblocks that the leaving members are excluded. This method is called once all nodes have adopted the new member set.
+   * Records in the superblocks that the leaving members are excluded. This method is called once
+   * all nodes have adopted the new member set.
    */
   List<ParallelMemberIo.Failure> conclude(MemberSet set) {
     List<MirrorLeg> pending =
@@ -254,7 +269,9 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns a superblock that marks newly failed members as leaving. A member that is marked as leaving keeps its role for now. A failed member is not marked as leaving if another member takes over its role.
+   * Returns a superblock that marks newly failed members as leaving. A member that is marked as
+   * leaving keeps its role for now. A failed member is not marked as leaving if another member
+   * takes over its role.
    */
   private static Superblock leaving(Superblock own, Superblock next) {
     int[] roles = next.devRoles().toArray();
@@ -382,7 +399,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the number of sectors that the data and the checksums occupy on a member. The checksums are not counted on a spare that has no space for them.
+   * Returns the number of sectors that the data and the checksums occupy on a member. The checksums
+   * are not counted on a spare that has no space for them.
    */
   private long usedSectors(Member member, MemberSet set) {
     long room =
@@ -423,7 +441,10 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Ensures that the device numbers of removed spares stay marked as faulty. A removed spare's own superblock still says that the disk is a spare. Without the faulty mark, the removed spare would rejoin whenever its disk is available. A removed active member needs no faulty mark, because the superblocks already show that the array continued without it.
+   * Ensures that the device numbers of removed spares stay marked as faulty. A removed spare's own
+   * superblock still says that the disk is a spare. Without the faulty mark, the removed spare
+   * would rejoin whenever its disk is available. A removed active member needs no faulty mark,
+   * because the superblocks already show that the array continued without it.
    */
   private static void excludeRemovedSpares(MemberSet before, int[] roles) {
     Superblock any = before.superblock();

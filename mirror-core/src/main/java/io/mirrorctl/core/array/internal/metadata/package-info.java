@@ -2,9 +2,9 @@
  * The superblocks and bitmap slots on the members of a running array.
  *
  * <p>{@link SuperblockWriter} and {@link BitmapSlotStorage} write this metadata, and {@link
- * MemberSetChangeApplier} updates it for each change of the members. {@link MetadataAreaLocator} locates
- * the adjacent records. {@link DiskIdentityMonitor} checks that a disk is still the same member
- * before its metadata is written.
+ * MemberSetChangeApplier} updates it for each change of the members. {@link MetadataAreaLocator}
+ * locates the adjacent records. {@link DiskIdentityMonitor} checks that a disk is still the same
+ * member before its metadata is written.
  *
  * <p>Not API: may change in any release.
  */

@@ -14,7 +14,11 @@ import java.util.UUID;
 import java.util.function.LongSupplier;
 
 /**
- * A monitor that determines whether another owner is still renewing its ownership record (claim) or has abandoned it. A claim is live if its on-disk block has changed since the monitor first read it. A claim is silent if the owner has left it unchanged for more than three renewal intervals. A long gap between two polls counts as only one renewal interval. The gap is capped because a stall of this host or the disk may have kept the owner from writing too.
+ * A monitor that determines whether another owner is still renewing its ownership record (claim) or
+ * has abandoned it. A claim is live if its on-disk block has changed since the monitor first read
+ * it. A claim is silent if the owner has left it unchanged for more than three renewal intervals. A
+ * long gap between two polls counts as only one renewal interval. The gap is capped because a stall
+ * of this host or the disk may have kept the owner from writing too.
  *
  * <p>Threading: thread-safe.
  */
@@ -48,11 +52,13 @@ final class OwnerLivenessMonitor {
     /** An owner from another ensemble holds the claim and may be alive. */
     UNKNOWN,
     /**
-     * The ownership record (claim) belongs to a node that uses another ZooKeeper ensemble, and that node is still renewing it.
+     * The ownership record (claim) belongs to a node that uses another ZooKeeper ensemble, and that
+     * node is still renewing it.
      */
     LIVING,
     /**
-     * An owner from another ensemble holds the claim, but stopped renewing it so long ago that the owner must be dead.
+     * An owner from another ensemble holds the claim, but stopped renewing it so long ago that the
+     * owner must be dead.
      */
     SILENT
   }
@@ -108,7 +114,8 @@ final class OwnerLivenessMonitor {
   }
 
   /**
-   * Returns whether the ownership record names a foreign owner, with which this node must not share the array.
+   * Returns whether the ownership record names a foreign owner, with which this node must not share
+   * the array.
    */
   boolean isForeign(OwnershipClaimReadResult read) {
     return switch (read) {
@@ -140,7 +147,8 @@ final class OwnerLivenessMonitor {
   }
 
   /**
-   * Returns the interval at which the owner renews its claim, or a default if the interval is unknown.
+   * Returns the interval at which the owner renews its claim, or a default if the interval is
+   * unknown.
    */
   static int intervalMillis(OwnershipClaimReadResult read) {
     return block(read).map(OwnershipClaimBlock::intervalMillis).orElse(UNKNOWN_INTERVAL_MILLIS);

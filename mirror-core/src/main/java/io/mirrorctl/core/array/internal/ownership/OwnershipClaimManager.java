@@ -34,13 +34,23 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The manager of the ownership records (claims) on the members. The claims show which nodes use the array. The claims are a warning to nodes outside the cluster (docs/reference/formats.md, decision 8). An outside node either belongs to another ZooKeeper ensemble or uses the array exclusively.
+ * The manager of the ownership records (claims) on the members. The claims show which nodes use the
+ * array. The claims are a warning to nodes outside the cluster (docs/reference/formats.md, decision
+ * 8). An outside node either belongs to another ZooKeeper ensemble or uses the array exclusively.
  *
- * <p>A member stays in the array even if its claim cannot be written, because claims guard against operator mistakes rather than failing disks.
+ * <p>A member stays in the array even if its claim cannot be written, because claims guard against
+ * operator mistakes rather than failing disks.
  *
- * <p>The protection has limits. If two nodes both check for claims before either writes its own, the conflict goes undetected until the next renewal. When a node takes the array from an inactive owner, the old owner may still have writes in flight. The old owner can also keep writing until it next checks the claims. If no other node is using the array, claims cannot reveal that a node has started from copies of the disks. A member has no claims if its sectors are larger than 4096 bytes or if it has no space for the record. Spares carry no claims, because a hung spare must not delay a takeover.
+ * <p>The protection has limits. If two nodes both check for claims before either writes its own,
+ * the conflict goes undetected until the next renewal. When a node takes the array from an inactive
+ * owner, the old owner may still have writes in flight. The old owner can also keep writing until
+ * it next checks the claims. If no other node is using the array, claims cannot reveal that a node
+ * has started from copies of the disks. A member has no claims if its sectors are larger than 4096
+ * bytes or if it has no space for the record. Spares carry no claims, because a hung spare must not
+ * delay a takeover.
  *
- * <p>Threading: {@link #take}, {@link #begin} and {@link #release} must be called sequentially; the other methods may be called at any time.
+ * <p>Threading: {@link #take}, {@link #begin} and {@link #release} must be called sequentially; the
+ * other methods may be called at any time.
  */
 public final class OwnershipClaimManager {
   private static final System.Logger LOG = System.getLogger(OwnershipClaimManager.class.getName());
@@ -52,7 +62,8 @@ public final class OwnershipClaimManager {
   private static final int SHORT_MILLIS = 200;
 
   /**
-   * How long to wait for in-flight renewals when releasing ownership. The value equals the timeout for a member disk.
+   * How long to wait for in-flight renewals when releasing ownership. The value equals the timeout
+   * for a member disk.
    */
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(30);
 
@@ -186,7 +197,9 @@ public final class OwnershipClaimManager {
   }
 
   /**
-   * Returns the claim of a rival owner, if there is one. A rival is an owner that started to use the array at the same time as this node. If two owners start at the same time, both detect the conflict.
+   * Returns the claim of a rival owner, if there is one. A rival is an owner that started to use
+   * the array at the same time as this node. If two owners start at the same time, both detect the
+   * conflict.
    */
   private static Optional<ForeignClaim> rival(List<ForeignClaim> found) {
     return found.stream()

@@ -24,13 +24,13 @@ import java.util.UUID;
  * change on a disk, that disk is a copy.
  */
 public final class SharedDiskVerifier {
-  /**
-   * The time within which a node must renew its claim, provided that the node can write.
-   */
+  /** The time within which a node must renew its claim, provided that the node can write. */
   private static final long TIMEOUT_MILLIS = 3L * OwnershipClaimManager.INTERVAL_MILLIS;
 
   /**
-   * The minimum number of polls within {@code TIMEOUT_MILLIS}. If there were fewer polls, this node's I/O must have been paused. A pause on this node means that I/O was paused on the other nodes too.
+   * The minimum number of polls within {@code TIMEOUT_MILLIS}. If there were fewer polls, this
+   * node's I/O must have been paused. A pause on this node means that I/O was paused on the other
+   * nodes too.
    */
   private static final long MIN_POLLS =
       TIMEOUT_MILLIS / OwnerLivenessMonitor.POLL_INTERVAL.toMillis();
@@ -64,16 +64,18 @@ public final class SharedDiskVerifier {
     /** The claim was renewed. */
     SAME_DISK,
     NOT_YET_KNOWN,
-    /**
-     * The claim on this disk was not renewed, although the owning node was able to write.
-     */
+    /** The claim on this disk was not renewed, although the owning node was able to write. */
     OTHER_DISK,
     /** The claim's node is gone. */
     NOTHING
   }
 
   public SharedDiskVerifier(
-      UUID uuid, MemberSetManager members, MetadataAreaLocator areas, ClusterPort cluster, Env env) {
+      UUID uuid,
+      MemberSetManager members,
+      MetadataAreaLocator areas,
+      ClusterPort cluster,
+      Env env) {
     this.uuid = uuid;
     this.members = members;
     this.areas = areas;
@@ -96,7 +98,9 @@ public final class SharedDiskVerifier {
         sights.put(member, poll(member));
         if (sights.get(member) == Verdict.OTHER_DISK) {
           throw ArrayException.refused(
-              ("%s is not the disk that other nodes use as this member, because their writes" + " do not appear on it; it may be a copy. Give this node the same disk that the" + " other nodes use")
+              ("%s is not the disk that other nodes use as this member, because their writes"
+                      + " do not appear on it; it may be a copy. Give this node the same disk that the"
+                      + " other nodes use")
                   .formatted(member));
         }
       }

@@ -31,7 +31,9 @@ import org.jspecify.annotations.Nullable;
  */
 final class MemberChangeOutcome {
   /**
-   * The amount by which the event count skips ahead after a change with an unknown outcome. Several nodes in succession may attempt the change and die, and each attempt may raise the event count. This constant exceeds the total increase that all failed attempts at one change could cause.
+   * The amount by which the event count skips ahead after a change with an unknown outcome. Several
+   * nodes in succession may attempt the change and die, and each attempt may raise the event count.
+   * This constant exceeds the total increase that all failed attempts at one change could cause.
    */
   private static final int ATTEMPTS = 1000;
 
@@ -106,9 +108,7 @@ final class MemberChangeOutcome {
     return told.roleOf(leg.member().devNumber()) < told.raidDisks();
   }
 
-  /**
-   * Reads a member that other nodes still rely on, even though this node has stopped using it.
-   */
+  /** Reads a member that other nodes still rely on, even though this node has stopped using it. */
   private static Optional<ParallelMemberIo.Failure> readAgain(
       MirrorLeg leg, Map<Member, Found> found, List<String> unread) {
     Optional<ParallelMemberIo.Failure> out =
@@ -187,7 +187,10 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns the member set that all nodes adopt when no node knows how far a change progressed. If a member was being re-added but its superblock was not updated, the member stays faulty. An unreadable member becomes faulty. The newest metadata may exist only on an unreadable member. The event count therefore jumps past any count that an unreadable member could hold.
+   * Returns the member set that all nodes adopt when no node knows how far a change progressed. If
+   * a member was being re-added but its superblock was not updated, the member stays faulty. An
+   * unreadable member becomes faulty. The newest metadata may exist only on an unreadable member.
+   * The event count therefore jumps past any count that an unreadable member could hold.
    */
   MemberSet undecided() throws ArrayException {
     if (events() < before.events()) {
@@ -246,7 +249,9 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns whether a member has been removed from the array. A member is still in the array if it has a role or has received the new event count. A member that had a role and is now marked faulty is also still in the array.
+   * Returns whether a member has been removed from the array. A member is still in the array if it
+   * has a role or has received the new event count. A member that had a role and is now marked
+   * faulty is also still in the array.
    */
   private boolean wasRemoved(MirrorLeg leg) {
     int number = leg.member().devNumber();
@@ -258,9 +263,7 @@ final class MemberChangeOutcome {
         && (own == null ? leg.isFaulty() : own.events() < freshest.events());
   }
 
-  /**
-   * Returns whether a new member has taken over this member's device number or its disk.
-   */
+  /** Returns whether a new member has taken over this member's device number or its disk. */
   private static boolean isSuperseded(MirrorLeg leg, List<MirrorLeg> come) {
     Member old = leg.member();
     return !leg.receives()
@@ -315,9 +318,7 @@ final class MemberChangeOutcome {
         role == Superblock.ROLE_SPARE ? new MemberState.Spare() : leg.member().failedElsewhere());
   }
 
-  /**
-   * Returns whether this change marks the member's replacement as in sync.
-   */
+  /** Returns whether this change marks the member's replacement as in sync. */
   private boolean isReplaced(MirrorLeg leg) {
     return before.legs().stream()
         .filter(other ->

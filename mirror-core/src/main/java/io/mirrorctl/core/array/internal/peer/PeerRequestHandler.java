@@ -81,7 +81,8 @@ public final class PeerRequestHandler implements ArrayControl {
   private final AtomicBoolean held = new AtomicBoolean();
 
   /**
-   * The members that have failed on this node and have already been reported. The reports go to the node that paused this node's I/O.
+   * The members that have failed on this node and have already been reported. The reports go to the
+   * node that paused this node's I/O.
    */
   private final Set<Integer> reportedFailures = ConcurrentHashMap.newKeySet();
 
@@ -154,7 +155,10 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Sets the sector from which the member's rebuild resumes. A node that re-adds a disk resets the disk's rebuild checkpoint if the checkpoint is no longer usable. Some earlier releases omit the checkpoint reset. This method therefore trusts the checkpoint only if every node is known to perform the reset.
+   * Sets the sector from which the member's rebuild resumes. A node that re-adds a disk resets the
+   * disk's rebuild checkpoint if the checkpoint is no longer usable. Some earlier releases omit the
+   * checkpoint reset. This method therefore trusts the checkpoint only if every node is known to
+   * perform the reset.
    */
   private void resumeFrom(Member member, Superblock own) {
     member.resumeOffset(
@@ -358,7 +362,8 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Waits until no request is in flight on a member. This method is called when a member stays in the array although this node had stopped using it.
+   * Waits until no request is in flight on a member. This method is called when a member stays in
+   * the array although this node had stopped using it.
    */
   private void awaitOutstandingRequests(Member member) {
     try {
@@ -389,7 +394,8 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Adopts a new member set. Before a node sends any other I/O to a member that starts receiving writes, the node copies its bitmap slot to that member.
+   * Adopts a new member set. Before a node sends any other I/O to a member that starts receiving
+   * writes, the node copies its bitmap slot to that member.
    */
   private void adoptSet(MemberChangeOutcome settlement, MemberSet next) throws IOException {
     MemberSet before = members.current();
@@ -412,7 +418,8 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Writes this node's bitmap slot to a member again. The member may have missed bitmap updates while it was not receiving writes.
+   * Writes this node's bitmap slot to a member again. The member may have missed bitmap updates
+   * while it was not receiving writes.
    */
   private void introduceAgain(MirrorLeg leg) throws IOException {
     Optional<ParallelMemberIo.Failure> failure =

@@ -247,7 +247,11 @@ public final class FullResyncPass {
   }
 
   /**
-   * Reconciles the neighboring sectors that share a checksum page with the current chunk. Checksums are discarded in whole pages, so this is the last chance to use the checksums of the neighboring sectors. A shared array skips this step, because the resync window does not cover the neighboring sectors. On a shared array, mismatches in the neighboring sectors are reported later instead of being reconciled.
+   * Reconciles the neighboring sectors that share a checksum page with the current chunk. Checksums
+   * are discarded in whole pages, so this is the last chance to use the checksums of the
+   * neighboring sectors. A shared array skips this step, because the resync window does not cover
+   * the neighboring sectors. On a shared array, mismatches in the neighboring sectors are reported
+   * later instead of being reconciled.
    */
   private void reconcileRestOfPages() throws IOException {
     ChecksumSubsystem kept = checksums.kept().orElse(null);
@@ -272,7 +276,8 @@ public final class FullResyncPass {
   }
 
   /**
-   * Returns whether the set has the same members in the same states as when the pass began. A member that has lost writes counts as changed, even if it is still in the same kind of state.
+   * Returns whether the set has the same members in the same states as when the pass began. A
+   * member that has lost writes counts as changed, even if it is still in the same kind of state.
    */
   private boolean sameLegs(MemberSet now) {
     if (now.legs().size() != set.legs().size()
@@ -288,14 +293,17 @@ public final class FullResyncPass {
   }
 
   /**
-   * Returns whether the given sector is at or beyond the end of the pass, in which case the next step is {@link #finish}.
+   * Returns whether the given sector is at or beyond the end of the pass, in which case the next
+   * step is {@link #finish}.
    */
   public boolean isAtEnd(long position) {
     return position >= sizeSectors;
   }
 
   /**
-   * Records on disk that everything below the given sector has been copied. The position must not be the end of the array. After a crash, a member would count as in sync if its recovery offset were at the end of the array.
+   * Records on disk that everything below the given sector has been copied. The position must not
+   * be the end of the array. After a crash, a member would count as in sync if its recovery offset
+   * were at the end of the array.
    */
   public void checkpoint(long position) throws IOException {
     Invariant.check(!isAtEnd(position), "a checkpoint at the end, sector %d", position);
@@ -382,7 +390,8 @@ public final class FullResyncPass {
   }
 
   /**
-   * Fails the members that are being rebuilt. Called when the source member cannot be read and no other member has the data.
+   * Fails the members that are being rebuilt. Called when the source member cannot be read and no
+   * other member has the data.
    */
   public void failRebuild(IOException cause) throws IOException {
     closeChunk(false);
@@ -427,7 +436,9 @@ public final class FullResyncPass {
   }
 
   /**
-   * Returns whether a rebuilt replacement takes over the given member's role. The replaced member need not be in sync: it may have lost writes since the replacement began, and may itself be under rebuild.
+   * Returns whether a rebuilt replacement takes over the given member's role. The replaced member
+   * need not be in sync: it may have lost writes since the replacement began, and may itself be
+   * under rebuild.
    */
   private static boolean isReplaced(MirrorLeg leg, MemberSet now, List<Member> filled) {
     return leg.receives()

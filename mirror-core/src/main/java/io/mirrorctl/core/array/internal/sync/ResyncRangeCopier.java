@@ -45,7 +45,14 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The step of a resync or rebuild that copies one range between members. The source is the member that serves reads, unless {@link LateWriteRanges} requires another source. The range is locked during the copy, so no write can intervene. A target member that returns an error is marked as faulty. If the source cannot be read, the data is read from the next member. An unreadable source is repaired if possible, and is otherwise marked as faulty. A member that is being rebuilt receives all readable data, and records the unreadable sectors in its bad-block log. If the array has checksums, {@link MemberCopyReconciler} writes the correct data to the source before the copy.
+ * The step of a resync or rebuild that copies one range between members. The source is the member
+ * that serves reads, unless {@link LateWriteRanges} requires another source. The range is locked
+ * during the copy, so no write can intervene. A target member that returns an error is marked as
+ * faulty. If the source cannot be read, the data is read from the next member. An unreadable source
+ * is repaired if possible, and is otherwise marked as faulty. A member that is being rebuilt
+ * receives all readable data, and records the unreadable sectors in its bad-block log. If the array
+ * has checksums, {@link MemberCopyReconciler} writes the correct data to the source before the
+ * copy.
  */
 public final class ResyncRangeCopier {
   /**
@@ -163,7 +170,9 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Records the lost sectors in the bad-block logs of the target members, and returns whether all targets have logged the sectors. On a clustered array, all nodes must take part in a change to a bad-block log. A member whose log has no room for the sectors is marked as faulty.
+   * Records the lost sectors in the bad-block logs of the target members, and returns whether all
+   * targets have logged the sectors. On a clustered array, all nodes must take part in a change to
+   * a bad-block log. A member whose log has no room for the sectors is marked as faulty.
    */
   private boolean logBadBlocks(BadBlockLog lost, List<MirrorLeg> targets) throws IOException {
     List<Member> lacking =
@@ -210,7 +219,8 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Returns whether the members must be compared with each other. A comparison can be necessary because the source may hold incorrect data even if it matches the expected checksums.
+   * Returns whether the members must be compared with each other. A comparison can be necessary
+   * because the source may hold incorrect data even if it matches the expected checksums.
    */
   private boolean needsComparison(SectorRange range, BlockChecksums expected, boolean equalizes)
       throws IOException {
@@ -231,9 +241,7 @@ public final class ResyncRangeCopier {
     }
   }
 
-  /**
-   * Resolves differences between the in-sync members in a range that the pass does not copy.
-   */
+  /** Resolves differences between the in-sync members in a range that the pass does not copy. */
   void reconcile(ChecksumSubsystem kept, SectorRange range) throws IOException {
     AlignedRangeSplitter.forEach(
         range.startBytes(),
@@ -253,8 +261,8 @@ public final class ResyncRangeCopier {
    * Reconciles the members in a locked range, and returns the checksums of the data that was
    * selected as correct.
    */
-  private BlockChecksums reconcileHeld(
-      ChecksumSubsystem kept, SectorRange range, boolean equalizes) throws IOException {
+  private BlockChecksums reconcileHeld(ChecksumSubsystem kept, SectorRange range, boolean equalizes)
+      throws IOException {
     BlockChecksums selected = BlockChecksums.none(range);
     checksums
         .reconciler()
@@ -338,7 +346,10 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Copies a range for which no single member has all the data. Each piece of the range is read from the member that normally serves that piece. Nothing is written if the set of members changes during the copy, because a different member may then serve the reads.
+   * Copies a range for which no single member has all the data. Each piece of the range is read
+   * from the member that normally serves that piece. Nothing is written if the set of members
+   * changes during the copy, because a different member may then serve the reads.
+   *
    * @param unreadable the source's read error; empty if no member holds the whole range
    */
   private Result copyByPieces(
@@ -405,7 +416,8 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Returns whether the member's bad-block log already lists this range or can accept it. Only a member that is being rebuilt can accept a new range.
+   * Returns whether the member's bad-block log already lists this range or can accept it. Only a
+   * member that is being rebuilt can accept a new range.
    */
   private boolean canRecordBadBlocks(MirrorLeg leg, SectorRange range) {
     Member member = leg.member();
@@ -434,7 +446,9 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Returns the source member for copying the range. The source is chosen as for a read, but only from members that have valid data for the whole range. Members without a late write in the range are preferred.
+   * Returns the source member for copying the range. The source is chosen as for a read, but only
+   * from members that have valid data for the whole range. Members without a late write in the
+   * range are preferred.
    */
   private Optional<MirrorLeg> source(MemberSet set, SectorRange range) {
     Predicate<MirrorLeg> whole =
@@ -465,7 +479,11 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * The ranges in which this node's late writes may have overwritten newer data, grouped by member. A late write is a write that completed after the node's lease had expired. The first copy of an affected range reads from a member that had no late write there, if such a member exists. Later copies of the range use the member that serves reads, just as all other nodes do (invariant I10).
+   * The ranges in which this node's late writes may have overwritten newer data, grouped by member.
+   * A late write is a write that completed after the node's lease had expired. The first copy of an
+   * affected range reads from a member that had no late write there, if such a member exists. Later
+   * copies of the range use the member that serves reads, just as all other nodes do (invariant
+   * I10).
    *
    * <p>Threading: the same as for {@link ResyncRangeCopier}.
    */
@@ -484,14 +502,17 @@ public final class ResyncRangeCopier {
     }
 
     /**
-     * Splits the range at the boundaries of late writes (writes that completed after their node's lease had expired). After the split, no part is only partly covered by a late write on any member.
+     * Splits the range at the boundaries of late writes (writes that completed after their node's
+     * lease had expired). After the split, no part is only partly covered by a late write on any
+     * member.
      */
     List<SectorRange> split(SectorRange range) {
       return BadBlockLog.of(range).cutBy(byMember.values());
     }
 
     /**
-     * Returns whether the given member received a late write in the range. A late write is one that completed after the writer's lease had expired.
+     * Returns whether the given member received a late write in the range. A late write is one that
+     * completed after the writer's lease had expired.
      */
     boolean affects(UUID member, SectorRange range) {
       return byMember.getOrDefault(member, BadBlockLog.EMPTY).overlaps(range);
