@@ -240,7 +240,7 @@ class SharedBadBlockLogTest {
       ArrayRig.write(mirror, 0, 7, CHUNK);
       var another = new NextBitmap(BitmapKind.CLUSTERED, 8, "c", CHUNK);
       assertThatThrownBy(() -> mirror.array().checkBitmap(another))
-          .hasMessageContaining("bad blocks");
+          .hasMessageContaining("bad-block log");
       mirror.array().clearIdleBits();
       mirror.array().changeBitmapAtStop(NextBitmap.NONE);
     }
