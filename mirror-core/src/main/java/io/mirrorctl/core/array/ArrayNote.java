@@ -134,7 +134,7 @@ public final class ArrayNote {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "{0}: cannot mark the LUN label as current: {1}",
+          "{0}: cannot mark the LUN label as up to date: {1}",
           access.name(),
           e.getMessage());
     } finally {

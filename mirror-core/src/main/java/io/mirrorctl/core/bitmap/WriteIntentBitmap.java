@@ -71,7 +71,7 @@ public final class WriteIntentBitmap {
   private final BitmapChunkCounterTable counters;
   private final PersistedBitmapSlot slot;
   private final ChunkWriteTracker writes;
-  private final RollbackCounterScheduler traceScheduler;
+  private final RollbackDetectionScheduler traceScheduler;
   private final IdleBitmapBitCleaner sweep;
   private volatile BitmapGeometry geometry;
 
@@ -94,7 +94,7 @@ public final class WriteIntentBitmap {
             counters,
             slot,
             new SequentialWritePredictor(lock, counters, slot, geometry.chunkBytes()));
-    traceScheduler = new RollbackCounterScheduler(lock, slot, env.ticker());
+    traceScheduler = new RollbackDetectionScheduler(lock, slot, env.ticker());
     sweep = new IdleBitmapBitCleaner(lock, slot, counters, storage, traceScheduler);
   }
 

@@ -94,7 +94,7 @@ public final class DegradedStartSafetyCheck {
       Optional<InSyncMembers> vote = voteOf(voter);
       if (vote.isPresent() && vote.get().events() > record.members().events()) {
         throw ArrayException.refused(
-            "a node has seen a later state of the array than ZooKeeper, which may have been restored from a backup");
+            "ZooKeeper's record of the array is older than a node's own record; ZooKeeper may have been restored from a backup");
       }
       if (vote.filter(record::isConfirmedBy).isPresent()) {
         confirmations++;

@@ -33,7 +33,7 @@ final class DlmClusterCoordinator implements ClusterPort {
   private final BitmapSlotLocks slots;
   private final ArrayChangeClusterLock token;
   private final PendingTakeoverCounter deaths;
-  private final ClusterRedoCoordinator redo;
+  private final ClusterRedoAreaCoordinator redo;
   private final MemberChangeCoordinator changes;
   private final InSyncDiskRecordStore registry;
   private final DiskPathFailureCheck paths;
@@ -71,7 +71,7 @@ final class DlmClusterCoordinator implements ClusterPort {
     this.slots = slots;
     this.token = token;
     this.deaths = deaths;
-    this.redo = new ClusterRedoCoordinator(lockspace, deaths, takeover);
+    this.redo = new ClusterRedoAreaCoordinator(lockspace, deaths, takeover);
     this.changes = changes;
     this.registry = registry;
     this.paths = paths;

@@ -38,7 +38,7 @@ public final class StorePath {
       for (String part : path.substring(1).split("/", -1)) {
         if (part.isEmpty() || part.equals(".") || part.equals("..") || !isPlain(part)) {
           throw new IllegalArgumentException(
-              "path \"%s\" has a part that is empty, is \".\" or \"..\", or is not plain ASCII without spaces"
+              "path \"%s\" has an invalid part; each part must be nonempty ASCII text without spaces, and must not be \".\" or \"..\""
                   .formatted(path));
         }
       }

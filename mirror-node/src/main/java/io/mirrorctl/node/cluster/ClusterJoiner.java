@@ -105,7 +105,7 @@ record ClusterJoiner(
         config
             .fence()
             .<FenceAgent>map(command ->
-                new FenceCommand(
+                new ShellCommandFenceAgent(
                     config.node(), command, ShellCommandPredicate.DEFAULT_TIMEOUT, names, env.io()))
             .orElseGet(FenceAgent::none);
     Arbiter arbiter =
@@ -127,15 +127,15 @@ record ClusterJoiner(
         ClusterNode::close);
   }
 
-  private Optional<ArbiterCommand> arbiter(IntFunction<String> names) {
+  private Optional<ShellCommandArbiter> arbiter(IntFunction<String> names) {
     return config
         .arbiter()
-        .map(command -> new ArbiterCommand(config.node(), command, names, env.io()));
+        .map(command -> new ShellCommandArbiter(config.node(), command, names, env.io()));
   }
 
   /** Asks the arbiter whether this node, which has lost an arbitration, may join again. */
   void askToReturn(BooleanSupplier unwanted) throws IOException {
-    Optional<ArbiterCommand> arbiter = arbiter(Integer::toString);
+    Optional<ShellCommandArbiter> arbiter = arbiter(Integer::toString);
     if (arbiter.isPresent()) {
       Optional<String> refusal = await(arbiter.get()::refusesReturn, unwanted, _ -> {});
       if (refusal.isPresent()) {

@@ -59,7 +59,7 @@ final class FileTargetStore implements TargetStore {
           LockFile.take(directory.resolve("targets"))
               .orElseThrow(() ->
                   new IOException(
-                      "the iSCSI targets in %s are in use by another process with a node of the same name; give one of the nodes another --name"
+                      "the iSCSI targets in %s are in use by another running node that has this node's name; give one of the nodes another --name"
                           .formatted(directory)));
     }
   }

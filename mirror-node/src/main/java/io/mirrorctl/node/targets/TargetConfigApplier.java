@@ -105,7 +105,7 @@ public final class TargetConfigApplier {
     if (known.all().stream().noneMatch(one::matches)) {
       LOG.log(
           Level.WARNING,
-          "the configuration file of node {0} differs from the cluster for target {1}, and the cluster keeps its settings; change the target with mirrorctl target if necessary, then save the output of mirrorctl config on every node",
+          "node {0} ignores the settings for target {1} in its configuration file, because the cluster has stored different ones. Change the target with mirrorctl target if necessary, then save the output of mirrorctl config on every node",
           known.node(),
           one.name());
     }

@@ -18,7 +18,7 @@ import java.util.List;
  * unused if it has no recognized contents. A partition also counts as unused if its file system is
  * older than the array or was created inside the array. Contents without a timestamp may be newer
  * than the array. If a clock was wrong, any contents may be newer than the array. {@link
- * PartitionDataOwnershipChecker} evaluates unrecognized data.
+ * ForeignPartitionDataDetector} evaluates unrecognized data.
  *
  * <p>A partition often covers exactly the same sectors as the array's data. The file system in a
  * coinciding partition belongs to the array only in two cases.

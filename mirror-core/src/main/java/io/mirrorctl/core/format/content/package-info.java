@@ -4,7 +4,7 @@
  * <p>{@link ExistingDataDetector} searches for file systems, partition tables, storage pools and
  * other arrays. {@link DiskReuseDetector} determines whether such content is newer than the disk's
  * md superblock. {@link DiskContentSize} reads how much of a device its content uses, and {@link
- * PartitionDataOwnershipChecker} examines partitions whose data has no known signature.
+ * ForeignPartitionDataDetector} examines partitions whose data has no known signature.
  *
  * <p>Not API: may change in any release.
  */

@@ -199,7 +199,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
       }
       LOG.log(
           Level.WARNING,
-          "{0}: the end of the array remains reserved for atomic writes: {1}",
+          "{0}: cannot release the space that is reserved for atomic writes: {1}",
           array.name(),
           e.getMessage());
     }

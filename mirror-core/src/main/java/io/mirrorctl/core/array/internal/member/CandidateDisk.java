@@ -12,7 +12,7 @@ import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
-import io.mirrorctl.core.format.content.PartitionDataOwnershipChecker;
+import io.mirrorctl.core.format.content.ForeignPartitionDataDetector;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -95,7 +95,7 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    * member of the array.
    */
   public void compareWith(List<CandidateDisk> all) throws IOException {
-    if (PartitionDataOwnershipChecker.isForeign(copy(), peerCopies(all))) {
+    if (ForeignPartitionDataDetector.isForeign(copy(), peerCopies(all))) {
       throw foreignDataError(UNNAMED);
     }
   }
@@ -107,12 +107,12 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    */
   public Optional<String> laterOwner(List<Member> inSync) throws IOException {
     Optional<String> owner = DiskReuseDetector.find(device, metadata);
-    List<PartitionDataOwnershipChecker.Copy> others =
+    List<ForeignPartitionDataDetector.Copy> others =
         inSync.stream()
             .map(member ->
-                new PartitionDataOwnershipChecker.Copy(member.device(), member.superblock()))
+                new ForeignPartitionDataDetector.Copy(member.device(), member.superblock()))
             .toList();
-    return owner.isEmpty() && PartitionDataOwnershipChecker.isForeign(copy(), others)
+    return owner.isEmpty() && ForeignPartitionDataDetector.isForeign(copy(), others)
         ? Optional.of(UNNAMED)
         : owner;
   }
@@ -122,15 +122,15 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    * current member. Data with a recognized signature also counts.
    */
   public boolean hasForeignPartition(List<CandidateDisk> all) throws IOException {
-    return PartitionDataOwnershipChecker.isAnyForeign(copy(), peerCopies(all));
+    return ForeignPartitionDataDetector.isAnyForeign(copy(), peerCopies(all));
   }
 
-  private List<PartitionDataOwnershipChecker.Copy> peerCopies(List<CandidateDisk> all) {
+  private List<ForeignPartitionDataDetector.Copy> peerCopies(List<CandidateDisk> all) {
     return all.stream().filter(this::isPeer).map(CandidateDisk::copy).toList();
   }
 
-  private PartitionDataOwnershipChecker.Copy copy() {
-    return new PartitionDataOwnershipChecker.Copy(device, superblock);
+  private ForeignPartitionDataDetector.Copy copy() {
+    return new ForeignPartitionDataDetector.Copy(device, superblock);
   }
 
   private boolean isPeer(CandidateDisk other) {
@@ -147,7 +147,7 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
    */
   public void eraseLaterOwner() throws IOException {
     if (DiskReuseDetector.find(device, metadata).isPresent()
-        || PartitionDataOwnershipChecker.isOn(copy())) {
+        || ForeignPartitionDataDetector.isOn(copy())) {
       DiskReuseDetector.erase(device, metadata);
     }
   }

@@ -8,7 +8,7 @@ import java.lang.reflect.Proxy;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
-class ClusterRedoCoordinatorTest {
+class ClusterRedoAreaCoordinatorTest {
   private final PendingTakeoverCounter deaths = new PendingTakeoverCounter();
 
   /**
@@ -29,7 +29,7 @@ class ClusterRedoCoordinatorTest {
   /** The dead node's atomic write may be partially applied, with the rest only in the redo area. */
   @Test
   void theRedoAreaStaysForTheTakeoverOfANodeThatDiesJustThen() {
-    var redo = new ClusterRedoCoordinator(lockspace(), deaths, () -> {});
+    var redo = new ClusterRedoAreaCoordinator(lockspace(), deaths, () -> {});
 
     assertThatThrownBy(() -> redo.change(RedoUse.CHANGING)).hasMessageContaining("dead node");
   }

@@ -15,11 +15,11 @@ import java.util.List;
  * Unrecognized data either is part of the array's contents or was written after the disk left the
  * array. The data belongs to the array if another member contains the same data.
  */
-public final class PartitionDataOwnershipChecker {
+public final class ForeignPartitionDataDetector {
   private static final long WINDOW_SECTORS = (1 << 20) / SectorRange.SECTOR_BYTES;
   private static final int BLOCK_BYTES = 4096;
 
-  private PartitionDataOwnershipChecker() {}
+  private ForeignPartitionDataDetector() {}
 
   /** A disk with its superblock. */
   public record Copy(BlockDevice device, Superblock member) {

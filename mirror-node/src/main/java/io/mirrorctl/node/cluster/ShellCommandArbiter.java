@@ -26,8 +26,8 @@ import java.util.function.IntFunction;
  * the same on all nodes that are asked about the same incident. When this node has lost an
  * arbitration and wants to rejoin, {@code MIRRORCTL_QUESTION} has the value "return".
  */
-final class ArbiterCommand implements Arbiter {
-  private static final System.Logger LOG = System.getLogger(ArbiterCommand.class.getName());
+final class ShellCommandArbiter implements Arbiter {
+  private static final System.Logger LOG = System.getLogger(ShellCommandArbiter.class.getName());
 
   private final String node;
   private final ShellCommandPredicate question;
@@ -41,7 +41,7 @@ final class ArbiterCommand implements Arbiter {
    * @param names returns a node's name for its number
    * @param io the executor that runs the command
    */
-  ArbiterCommand(String node, String command, IntFunction<String> names, Executor io) {
+  ShellCommandArbiter(String node, String command, IntFunction<String> names, Executor io) {
     this.node = node;
     this.question =
         new ShellCommandPredicate("arbiter", command, ShellCommandPredicate.DEFAULT_TIMEOUT, io);

@@ -13,7 +13,7 @@ import java.util.concurrent.locks.ReentrantLock;
  *
  * <p>Threading: thread-safe.
  */
-final class RollbackCounterScheduler {
+final class RollbackDetectionScheduler {
   /**
    * Limits the cost of writing traces (counters that detect a rollback). Flushes spend at most
    * about 1/SHARE of their time on traces.
@@ -37,7 +37,7 @@ final class RollbackCounterScheduler {
    */
   private volatile long dueAt;
 
-  RollbackCounterScheduler(ReentrantLock lock, PersistedBitmapSlot slot, Ticker ticker) {
+  RollbackDetectionScheduler(ReentrantLock lock, PersistedBitmapSlot slot, Ticker ticker) {
     this.lock = lock;
     this.slot = slot;
     this.ticker = ticker;

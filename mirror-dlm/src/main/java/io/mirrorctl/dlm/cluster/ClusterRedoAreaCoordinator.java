@@ -12,7 +12,7 @@ import java.io.IOException;
  * @param takeover recovers the unfinished writes of nodes that have died or stopped, as far as
  *     currently possible
  */
-record ClusterRedoCoordinator(
+record ClusterRedoAreaCoordinator(
     Lockspace lockspace, PendingTakeoverCounter deaths, Runnable takeover) {
   /**
    * Publishes the new state of the redo area, unless another node or an unfinished takeover depends

@@ -19,8 +19,8 @@ import java.util.function.IntFunction;
  * MIRRORCTL_BY} when a node fences its own earlier incarnation. The command must exit with status 0
  * if the victim can no longer write, and with another status if the victim might still write.
  */
-final class FenceCommand implements FenceAgent {
-  private static final System.Logger LOG = System.getLogger(FenceCommand.class.getName());
+final class ShellCommandFenceAgent implements FenceAgent {
+  private static final System.Logger LOG = System.getLogger(ShellCommandFenceAgent.class.getName());
 
   private final String node;
   private final ShellCommandPredicate question;
@@ -34,7 +34,7 @@ final class FenceCommand implements FenceAgent {
    * @param names returns a node's name for its number
    * @param io the executor that runs the command
    */
-  FenceCommand(
+  ShellCommandFenceAgent(
       String node, String command, Duration limit, IntFunction<String> names, Executor io) {
     this.node = node;
     this.question = new ShellCommandPredicate("fence command", command, limit, io);

@@ -14,14 +14,14 @@ import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-class FenceCommandTest {
+class ShellCommandFenceAgentTest {
   private static final Incarnation VICTIM = new Incarnation(3, 17);
 
   @TempDir Path directory;
 
   private static Answer fence(String command, Duration limit) {
     var agent =
-        new FenceCommand("node-1", command, limit, number -> "node-" + number, Env.system().io());
+        new ShellCommandFenceAgent("node-1", command, limit, number -> "node-" + number, Env.system().io());
     return agent.fence(VICTIM).toCompletableFuture().join();
   }
 
