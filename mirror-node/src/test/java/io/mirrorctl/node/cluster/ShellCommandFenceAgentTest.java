@@ -21,7 +21,8 @@ class ShellCommandFenceAgentTest {
 
   private static Answer fence(String command, Duration limit) {
     var agent =
-        new ShellCommandFenceAgent("node-1", command, limit, number -> "node-" + number, Env.system().io());
+        new ShellCommandFenceAgent(
+            "node-1", command, limit, number -> "node-" + number, Env.system().io());
     return agent.fence(VICTIM).toCompletableFuture().join();
   }
 

@@ -75,7 +75,7 @@ final class UnflushedWriteTracker<T> {
 
   /**
    * Returns whether a flush must fail because earlier writes may be lost. The argument is the value
-   * that {@code begin} returned for the flush.
+   * that {@link #begin} returned for the flush.
    */
   synchronized boolean reportsLoss(long begun) {
     reported = losses;
