@@ -66,7 +66,7 @@ class MembershipDocumentsTest {
         "stage CLEAN_UP_1 | stage CLEANING | \"CLEANING\" is not known",
         "arbitrate yes | arbitrate maybe | is neither \"yes\" nor \"no\"",
         "winner 1/7 | winner 1 | \"1\" is not of the form node/incarnation",
-        "member 1/7 | member 4/7 | are not sorted",
+        "member 1/7 | member 4/7 | the members in the stored view are not sorted",
         "member 1/7 | member 1/9 | invalid or duplicate incarnation number",
         "member 3/9 | member 3/10 | invalid or duplicate incarnation number",
         "9000 NEW_VIEW WON - | 9000 NEW_VIEW WON | 6 values, not 7",

@@ -22,7 +22,7 @@ class NodeTargetManagerTest extends SingleNodeFixture {
     try (NodeTargetManager targets = open()) {
       targets.operations().change(new TargetChangeRequest.Create(DISKS));
       targets.operations().change(map());
-      assertThatThrownBy(this::open).hasMessageContaining("another running");
+      assertThatThrownBy(this::open).hasMessageContaining("in use by another running node");
     }
     arrays.claimed.clear();
     try (NodeTargetManager again = open()) {
