@@ -97,7 +97,7 @@ public final class ClusterLunAdmissionManager implements Closeable {
                   .formatted(what, parameter, ours, theirs));
       case JoinOutcome.Full(int members, int _) ->
           throw new IOException(
-              "%s: the limit of %d nodes has been reached".formatted(what, members));
+              "%s: the group of iSCSI heads is full; it has %d nodes".formatted(what, members));
       case JoinOutcome.Halted(String reason) -> throw new IOException(what + ": " + reason);
     }
   }

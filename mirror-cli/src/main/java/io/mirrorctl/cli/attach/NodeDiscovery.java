@@ -64,7 +64,7 @@ record NodeDiscovery(List<NbdUri> nodes, NbdClientTls tls) {
     if (own.isEmpty()) {
       throw new CommandException(
           ExitCode.FAILED,
-          "the node serves no arrays over NBD; restart it with an NBD address, or pass"
+          "the node serves no arrays over NBD; restart it with --nbd ADDR, or pass"
               + " the address of another node to this command with --nbd");
     }
     Optional<KnownServerAddresses> topology = topology(node, array);

@@ -445,7 +445,7 @@ final class ClusteredArrayJoiner {
     var _ = held.send(new ClusterMessage.Rewrite(first.get()));
     LOG.log(
         Level.WARNING,
-        "{0}: delayed writes of this node may have damaged the metadata, so the other"
+        "{0}: late writes of this node may have damaged the metadata, so the other"
             + " nodes have rewritten it",
         name);
   }

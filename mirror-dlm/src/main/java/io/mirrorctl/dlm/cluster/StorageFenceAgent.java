@@ -60,7 +60,7 @@ final class StorageFenceAgent implements FenceAgent {
     try {
       io.execute(() -> {
         if (fenceAtDisks(victim) instanceof Answer.NotYet) {
-          LOG.log(Level.INFO, "fencing of {0} is postponed until the disk is used again", victim);
+          LOG.log(Level.INFO, "{0} will be fenced before the disk is used again", victim);
         }
       });
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {

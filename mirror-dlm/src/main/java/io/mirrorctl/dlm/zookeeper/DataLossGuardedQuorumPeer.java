@@ -42,8 +42,8 @@ final class DataLossGuardedQuorumPeer extends QuorumPeer {
       abstaining = true;
       LOG.log(
           Level.WARNING,
-          "this ZooKeeper server has no data yet; it will join the ensemble after a"
-              + " majority of the other servers has elected a leader");
+          "this ZooKeeper server has no data yet; it will join the ensemble after the"
+              + " other servers have formed a majority without it");
       throw new IllegalStateException("the leader election is repeated without this server's vote");
     }
     super.setCurrentVote(elected);

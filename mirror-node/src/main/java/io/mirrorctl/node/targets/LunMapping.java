@@ -132,8 +132,8 @@ final class LunMapping {
     if (!users.isEmpty()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          ("LUN %d of %s was another array, which %s may still have open and write to;"
-                  + " omit --lun, or log out of the target on that host first")
+          ("LUN %d of %s was another array, which %s may still have open, so its writes"
+                  + " could reach this array; omit --lun, or log out of the target on that host first")
               .formatted(number, record.name(), String.join(", ", users)));
     }
     return number;

@@ -47,7 +47,7 @@ final class LocalNbdSocket implements Closeable {
       LOG.log(
           Level.WARNING,
           "cannot create the local NBD socket ({0}); to attach an array through this node, start"
-              + " the node with an NBD address",
+              + " the node with --nbd ADDR",
           e.getMessage());
     }
   }

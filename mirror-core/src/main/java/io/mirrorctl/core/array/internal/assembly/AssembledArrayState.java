@@ -225,8 +225,7 @@ public final class AssembledArrayState {
     if (kind == BitmapKind.CLUSTERED && !readOnly && headerOnDisk(plan) == null) {
       throw ArrayException.failed(
           "the number of bitmap slots is unknown, because no in-sync member has a"
-              + " readable bitmap header; use --readonly to assemble the array without its"
-              + " bitmap");
+              + " readable bitmap header; use --readonly to assemble the array");
     }
   }
 
