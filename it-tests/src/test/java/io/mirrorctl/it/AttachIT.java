@@ -119,6 +119,43 @@ class AttachIT {
     }
   }
 
+  @Tag("slow")
+  @Test
+  void theNewSpaceIsReadableAfterTheArrayGrowsUnderContinuousWrites() throws Exception {
+    HostPrerequisites.requirePrograms("fio");
+    List<Path> disks =
+        TestArrayCreator.create(directory, 32 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
+    try (ServedArray array = ServedArray.start(directory, disks)) {
+      mirrorctl("attach", "v", "--socket", array.node().ready().socket()).run();
+      Process writer =
+          new ProcessBuilder(
+                  "fio",
+                  "--name=load",
+                  "--filename=" + device("v"),
+                  "--size=8M",
+                  "--rw=randwrite",
+                  "--direct=1",
+                  "--ioengine=libaio",
+                  "--iodepth=32",
+                  "--thread",
+                  "--time_based",
+                  "--runtime=" + TestTimeout.SECONDS)
+              .redirectOutput(ProcessBuilder.Redirect.DISCARD)
+              .redirectError(ProcessBuilder.Redirect.INHERIT)
+              .start();
+      try {
+        for (int mebibytes = 40; mebibytes <= 56; mebibytes += 8) {
+          grow("v", disks, (long) mebibytes << 20, array.node());
+        }
+        assertThat(writer.isAlive()).as("the writer is still running").isTrue();
+      } finally {
+        writer.destroy();
+        writer.waitFor();
+      }
+      mirrorctl("detach", "v").run();
+    }
+  }
+
   /** Grows the array, and waits until the attached device has also grown. */
   private void grow(String array, List<Path> disks, long bytes, NodeProcess by) {
     long before = size(array);

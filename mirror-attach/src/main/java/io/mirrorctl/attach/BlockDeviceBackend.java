@@ -110,7 +110,8 @@ public enum BlockDeviceBackend {
         Path file = directory.resolve(FILE);
         Files.writeString(file, "");
         server.serve(FuseChannel.mount(file));
-        learnSize(file);
+        // A loop device uses the file size that the kernel has cached, which is 0 until a stat.
+        ExternalProgramRunner.run("stat", file.toString());
         String device =
             ExternalProgramRunner.run(
                 "losetup",
@@ -131,7 +132,6 @@ public enum BlockDeviceBackend {
 
     @Override
     void grow(Path directory, Path device, long bytes) throws IOException {
-      learnSize(directory.resolve(FILE));
       ExternalProgramRunner.run("losetup", "--set-capacity", device.toString());
     }
 
@@ -141,12 +141,6 @@ public enum BlockDeviceBackend {
       String backing = file(device);
       return backing.equals(NOWHERE)
           || backing.contains("/" + directory.getFileName() + "/" + FILE);
-    }
-
-    // A loop device uses the file size that the kernel has cached, and only a stat refreshes that
-    // size.
-    private void learnSize(Path file) throws IOException {
-      ExternalProgramRunner.run("stat", file.toString());
     }
 
     // The device is found through its backing file, even if no process has recorded the device's

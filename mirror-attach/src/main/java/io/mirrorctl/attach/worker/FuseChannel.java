@@ -31,6 +31,8 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   private static final int BATCH_FORGET = 42;
   private static final int FALLOCATE = 43;
 
+  private static final int NOTIFY_STORE = 4;
+
   // The protocol version of Linux 5.2, and the flags of INIT and OPEN.
   private static final int MAJOR = 7;
   private static final int MINOR = 31;
@@ -199,6 +201,21 @@ public final class FuseChannel implements KernelBlockRequestChannel {
     return false;
   }
 
+  /**
+   * Raises the file size that the kernel has cached, because a loop device fails reads beyond that
+   * size. A stat would not be enough: the kernel does not cache its result if a write completes in
+   * the meantime. Storing the file's last byte in the page cache always extends the file. That byte
+   * never reaches the array, and direct I/O does not read it.
+   */
+  @Override
+  public boolean growTo(long bytes) {
+    reply.position(REPLY_HEADER_BYTES);
+    reply.putLong(ROOT).putLong(bytes - 1).putInt(1).putInt(0).put((byte) 0);
+    reply.putInt(0, reply.position()).putInt(4, NOTIFY_STORE).putLong(UNIQUE, 0);
+    vector.set(replyAddress, reply.position(), replyAddress, 0);
+    return SystemCall.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT) >= 0;
+  }
+
   private void send(KernelRequest request, int errno, int dataBytes) {
     long unique = memory.getLong(log.messageStart(request) + UNIQUE);
     reply.putInt(0, reply.position() + dataBytes).putInt(4, -errno).putLong(UNIQUE, unique);
@@ -220,8 +237,8 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   }
 
   /**
-   * Writes the file's attributes into the reply. The kernel must not cache the attributes, because
-   * the file can grow. Direct I/O does not query the attributes.
+   * Writes the file's attributes into the reply. They expire at once, because the file can grow.
+   * Direct I/O does not query the attributes.
    */
   private void putAttributes() {
     padTo(16);

@@ -29,4 +29,13 @@ interface KernelBlockRequestChannel {
    * before any other reply is sent.
    */
   boolean isReplyStarted(KernelRequest request);
+
+  /**
+   * Prepares the channel to carry requests for a larger device.
+   *
+   * @return false if the kernel refused the new size, in which case the caller may try again later
+   */
+  default boolean growTo(long bytes) {
+    return true;
+  }
 }

@@ -365,7 +365,9 @@ final class RequestForwarder {
    */
   void resized(long bytes) {
     arrayBytes = bytes;
-    log.growTo(bytes);
+    if (bytes > log.deviceBytes() && kernel.growTo(bytes)) {
+      log.growTo(bytes);
+    }
   }
 
   void flush(FlushCoordinator.Waiter waiter) {

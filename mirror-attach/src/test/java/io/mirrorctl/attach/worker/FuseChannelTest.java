@@ -159,4 +159,17 @@ class FuseChannelTest {
 
     assertThat(run("stat", "-c", "%s", file.toString())).isEqualTo("" + 2 * BYTES);
   }
+
+  /** A loop device cannot read beyond the cached size, and a stat does not reliably refresh it. */
+  @Test
+  void theKernelsCachedSizeGrowsWithoutAStat() throws IOException {
+    assertThat(run("stat", "-c", "%s", file.toString())).isEqualTo("" + BYTES);
+
+    nodes.resize(2 * BYTES);
+    worker.resized(2 * BYTES);
+
+    assertThat(run("stat", "--cached=always", "-c", "%s", file.toString()))
+        .isEqualTo("" + 2 * BYTES);
+    assertThat(nodes.durable()).containsOnly(0);
+  }
 }

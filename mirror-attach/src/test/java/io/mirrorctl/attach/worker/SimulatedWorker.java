@@ -171,6 +171,11 @@ final class SimulatedWorker {
     public boolean isReplyStarted(KernelRequest request) {
       return real.isReplyStarted(request);
     }
+
+    @Override
+    public boolean growTo(long bytes) {
+      return real.growTo(bytes);
+    }
   }
 
   private final class Connection implements NodeConnection {
