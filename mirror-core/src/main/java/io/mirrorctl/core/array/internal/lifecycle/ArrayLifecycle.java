@@ -374,7 +374,11 @@ public final class ArrayLifecycle {
       try {
         leg.member().close();
       } catch (IOException e) {
-        first = e;
+        if (first == null) {
+          first = e;
+        } else {
+          first.addSuppressed(e);
+        }
       }
     }
     if (first != null) {
