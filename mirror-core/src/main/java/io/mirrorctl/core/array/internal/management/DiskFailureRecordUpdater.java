@@ -127,9 +127,11 @@ public final class DiskFailureRecordUpdater {
    * good copy of the unreadable data.
    */
   boolean hasUncorrectedErrors(MemberSet set) {
-    Member source = set.inSync().getFirst().member();
-    return set.inSync().size() == 1
-        && (source.readErrors().get() > correctedErrors.getOrDefault(source.uuid(), 0)
-            || !source.badBlocks().isEmpty());
+    return set.inSync().size() == 1 && hasUncorrectedErrors(set.inSync().getFirst().member());
+  }
+
+  private boolean hasUncorrectedErrors(Member source) {
+    return source.readErrors().get() > correctedErrors.getOrDefault(source.uuid(), 0)
+        || !source.badBlocks().isEmpty();
   }
 }
