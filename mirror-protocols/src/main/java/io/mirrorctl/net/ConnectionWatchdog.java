@@ -101,7 +101,8 @@ public final class ConnectionWatchdog implements Runnable {
       one.check(now);
     } catch (RuntimeException | Error e) {
       // The other connections still have to be checked.
-      LOG.log(Level.ERROR, "nbd " + one, e);
+      LOG.log(
+          Level.ERROR, "the periodic check of connection " + one + " failed because of a bug", e);
     }
   }
 
