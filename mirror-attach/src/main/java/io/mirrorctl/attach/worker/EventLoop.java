@@ -23,6 +23,8 @@ import org.jspecify.annotations.Nullable;
  * as tasks.
  */
 final class EventLoop {
+  private static final System.Logger LOG = System.getLogger(EventLoop.class.getName());
+
   private static final int TICK_MILLIS = 250;
   private static final long SIZE_INTERVAL_MILLIS = 2_000;
 
@@ -44,6 +46,7 @@ final class EventLoop {
   private long nextTickMillis = Long.MIN_VALUE;
   private long nextSizeMillis = Long.MIN_VALUE;
   private SupervisorWorkerChannel.@Nullable Message reported;
+  private long refusedBytes;
   private boolean closeReported;
   private boolean stopped;
 
@@ -125,7 +128,7 @@ final class EventLoop {
         post(() -> {
           if (pipeline == current) {
             path.resized(bytes);
-            supervisor.send(SupervisorWorkerChannel.Type.SIZE, Long.toString(log.deviceBytes()));
+            reportSize();
           }
         });
       } catch (IOException e) {
@@ -134,6 +137,21 @@ final class EventLoop {
         post(() -> nextSizeMillis = env.millis() + SIZE_INTERVAL_MILLIS);
       }
     });
+  }
+
+  private void reportSize() {
+    try {
+      path.announceSize();
+      supervisor.send(SupervisorWorkerChannel.Type.SIZE, Long.toString(log.deviceBytes()));
+    } catch (IOException e) {
+      if (refusedBytes != log.deviceBytes()) {
+        refusedBytes = log.deviceBytes();
+        LOG.log(
+            System.Logger.Level.WARNING,
+            "cannot resize the device; detach and attach the array to use its new size: {0}",
+            e.getMessage());
+      }
+    }
   }
 
   private void connectionLost(IOException cause) {

@@ -208,12 +208,19 @@ public final class FuseChannel implements KernelBlockRequestChannel {
    * never reaches the array, and direct I/O does not read it.
    */
   @Override
-  public boolean growTo(long bytes) {
+  public void growTo(long bytes) throws IOException {
+    if (bytes <= geometry.bytes()) {
+      return;
+    }
     reply.position(REPLY_HEADER_BYTES);
     reply.putLong(ROOT).putLong(bytes - 1).putInt(1).putInt(0).put((byte) 0);
     reply.putInt(0, reply.position()).putInt(4, NOTIFY_STORE).putLong(UNIQUE, 0);
     vector.set(replyAddress, reply.position(), replyAddress, 0);
-    return SystemCall.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT) >= 0;
+    int result = SystemCall.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
+    // These two errors only mean that the file has been unmounted.
+    if (result != -SystemCall.ENOENT && result != -SystemCall.ENODEV) {
+      SystemCall.check("extending the FUSE file", result);
+    }
   }
 
   private void send(KernelRequest request, int errno, int dataBytes) {

@@ -1,5 +1,7 @@
 package io.mirrorctl.attach.worker;
 
+import java.io.IOException;
+
 /**
  * A channel over which the kernel sends a device's requests and receives the replies. No method
  * blocks. Each call stores its progress in the {@link RequestLog} slot of the request, so that a
@@ -31,11 +33,10 @@ interface KernelBlockRequestChannel {
   boolean isReplyStarted(KernelRequest request);
 
   /**
-   * Prepares the channel to carry requests for a larger device.
+   * Prepares the channel to carry requests for a device that may have grown. The call is
+   * idempotent.
    *
-   * @return false if the kernel refused the new size, in which case the caller may try again later
+   * @throws IOException if the kernel refuses the size
    */
-  default boolean growTo(long bytes) {
-    return true;
-  }
+  default void growTo(long bytes) throws IOException {}
 }

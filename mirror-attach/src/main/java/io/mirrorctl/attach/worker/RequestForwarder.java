@@ -365,9 +365,12 @@ final class RequestForwarder {
    */
   void resized(long bytes) {
     arrayBytes = bytes;
-    if (bytes > log.deviceBytes() && kernel.growTo(bytes)) {
-      log.growTo(bytes);
-    }
+    log.growTo(bytes);
+  }
+
+  /** Passes the device's size to the kernel, which must happen before the device is resized. */
+  void announceSize() throws IOException {
+    kernel.growTo(log.deviceBytes());
   }
 
   void flush(FlushCoordinator.Waiter waiter) {

@@ -167,6 +167,7 @@ class FuseChannelTest {
 
     nodes.resize(2 * BYTES);
     worker.resized(2 * BYTES);
+    worker.announceSize();
 
     assertThat(run("stat", "--cached=always", "-c", "%s", file.toString()))
         .isEqualTo("" + 2 * BYTES);

@@ -104,6 +104,10 @@ final class SimulatedWorker {
     path.resized(bytes);
   }
 
+  synchronized void announceSize() throws IOException {
+    path.announceSize();
+  }
+
   /** Runs one turn of the event loop and one action of the node. */
   synchronized void step() {
     try {
@@ -173,8 +177,8 @@ final class SimulatedWorker {
     }
 
     @Override
-    public boolean growTo(long bytes) {
-      return real.growTo(bytes);
+    public void growTo(long bytes) throws IOException {
+      real.growTo(bytes);
     }
   }
 
