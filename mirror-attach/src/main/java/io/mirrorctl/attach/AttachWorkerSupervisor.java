@@ -106,7 +106,7 @@ final class AttachWorkerSupervisor implements Closeable {
       if (directories.stream().anyMatch(file::startsWith)) {
         worker.close();
         throw new IOException(
-            "%s is stored on the array that it would serve; move it to another file system"
+            "the worker process needs %s, which is stored on the array that the worker would serve; move that file to another file system"
                 .formatted(file));
       }
     }

@@ -102,7 +102,7 @@ class NbdWritersTest {
       return true;
     } catch (CommandException e) {
       assertThat(e)
-          .hasMessageContaining("can be written to by NBD clients")
+          .hasMessageContaining("is writable by connected NBD clients")
           .hasMessageContaining("to b");
       return false;
     }
@@ -115,7 +115,7 @@ class NbdWritersTest {
     start(served);
     try (NbdDevice writer = connect()) {
       assertThatThrownBy(() -> a.change(IscsiHosts.map()))
-          .hasMessageContaining("vol can be written to by NBD clients that are connected (to b)");
+          .hasMessageContaining("vol is writable by connected NBD clients (to b)");
       writer.write(0, ByteBuffer.allocate(4096), Set.of());
       connect().close();
     }

@@ -107,7 +107,7 @@ class ReadOnlyAssemblyTest {
         new NodeRequest.ChangeBitmap(
             "vol", BitmapKind.NONE, OptionalLong.empty(), OptionalInt.empty(), false);
     assertThatThrownBy(() -> node.ask(change))
-        .hasMessageContaining("also assembled as look; stop that one first");
+        .hasMessageContaining("also assembled under the name look; stop it under that name first");
     assertThat(node.ask(new NodeRequest.Detail("vol")).bitmap().kind()).isEqualTo("internal");
 
     assertThat(isStopped("look")).isTrue();

@@ -28,8 +28,9 @@ final class ArrayUuidVerifier {
     if (known != null && !now.equals(known)) {
       throw new DeviceException(
           IoFailure.GONE,
-          ("another array now has this name on the node, with UUID %s, not %s; bring the"
-                  + " original array back, or detach the device and attach the new array")
+          ("on the node, this name now belongs to another array (UUID %s instead of %s);"
+                  + " restore the original array on the node, or detach the device and attach the"
+                  + " new array")
               .formatted(now, known));
     }
     known = now;

@@ -18,7 +18,7 @@ class ArrayUuidVerifierTest {
     array.check(ONE.replace("vol", "other"));
     assertThatCode(() -> array.check("mirrorctl array vol")).doesNotThrowAnyException();
     assertThatThrownBy(() -> array.check(ONE.replace("2,", "3,").replace("00000002", "00000003")))
-        .hasMessageContaining("another array now has this name on the node")
+        .hasMessageContaining("on the node, this name now belongs to another array")
         .hasMessageContaining(MdUuid.format(new UUID(1, 3)));
   }
 }

@@ -166,7 +166,7 @@ final class Installer {
     if (copy.revision() > cluster.get().revision()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "%1$s has a newer host list than this host; to apply it, add --join %1$s"
+          "the host list in %1$s is newer than the one that this host uses; to apply it, add --join %1$s"
               .formatted(file));
     }
     if (!cluster.get().supersedes(copy)) {

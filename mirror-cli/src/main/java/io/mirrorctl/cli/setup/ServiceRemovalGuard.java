@@ -81,7 +81,7 @@ record ServiceRemovalGuard(HostFilesAndPrograms host, HostNetwork network, NodeC
             && network.responds(other.address(), ClusterHost.NODE_PORT)) {
           throw new CommandException(
               ExitCode.PROTECTED,
-              "%1$s may be using %2$s:%3$s, which cannot be checked while the node of this host is not running; run systemctl start %4$s or, if no array needs the disk, systemctl stop mirrorctl-disk@%3$s"
+              "%1$s may be using the disk %2$s:%3$s. This cannot be checked, because the node on this host is not running; run systemctl start %4$s. If no array needs the disk, run systemctl stop mirrorctl-disk@%3$s instead"
                   .formatted(
                       other.name(), self.name(), disk.name(), HostConfigFileGenerator.NODE_UNIT));
         }

@@ -540,7 +540,7 @@ class ArrayIdentityTest {
 
     String said = run("detail", "v").err();
     assertThat(said)
-        .contains("had been marked as failed when the array was last in use here, on " + at("b"))
+        .contains("had been marked as failed, and the array was running on " + at("b"))
         .doesNotContain("run: true");
     assertThat(run("assemble", "--scan").out()).contains("had been marked as failed");
     assertThat(run("stop", "v").code()).isZero();

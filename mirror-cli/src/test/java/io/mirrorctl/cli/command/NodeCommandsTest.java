@@ -228,7 +228,9 @@ class NodeCommandsTest {
 
       assertThat(run.code()).isEqualTo(1);
       assertThat(run.out()).contains("\nm: clean, 2 of 2 members in sync\n");
-      assertThat(run.err()).contains(added + " lacks 512 bytes that no disk could read");
+      assertThat(run.err())
+          .contains(
+              added + " is missing 512 bytes of data that could not be read from any other disk");
       assertThat(Cli.run("examine", added).out()).contains("Bad Sectors : 10240");
       done("stop", "m");
     }
@@ -416,7 +418,7 @@ class NodeCommandsTest {
 
     done("assemble", "other-name", disks.get(0), disks.get(1));
     assertThat(rig.run("assemble", "m", disks.get(0), disks.get(1)).err())
-        .contains("is in array other-name");
+        .contains("is a member of array other-name");
   }
 
   @Test
@@ -570,7 +572,7 @@ class NodeCommandsTest {
     Path other = rig.file("other", NodeRig.DISK_BYTES);
 
     assertThat(rig.run("assemble", "x", disks.get(0)).err())
-        .contains(disks.get(0) + " is in array m, which this node runs");
+        .contains(disks.get(0) + " is a member of array m, which is running on this node");
     done("assemble", "look", disks.get(0), disks.get(1), "--readonly");
     done("stop", "look");
     assertThat(rig.run("fail", "m", other).err()).startsWith("mirrorctl: m: " + other);

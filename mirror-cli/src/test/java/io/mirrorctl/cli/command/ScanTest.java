@@ -173,7 +173,7 @@ class ScanTest {
     assertThat(running()).containsExactly("b");
     assertThat(run("status").out()).contains("vol : waiting, see mirrorctl detail vol\n");
     assertThat(run("detail", "vol").err())
-        .contains("vol is not in use yet", "stop vol", "1 of 2 members are missing");
+        .contains("vol has not been started yet", "stop vol", "1 of 2 members are missing");
     Files.move(directory.resolve("a-1.away"), directory.resolve("a-1.img"));
     Awaitility.await()
         .atMost(TestTimeout.AFTER)

@@ -210,7 +210,7 @@ public final class Members {
             || !isAnyResponding(others))) {
       String silent = others.getFirst().disk();
       throw ArrayException.refused(
-          "%s does not respond, and without %s no other disk has all data; if %s is the broken disk, run mirrorctl fail %s %s"
+          "%s does not respond, so failing %s would leave no responding disk that has all data; if %s is the broken disk, run mirrorctl fail %s %s"
               .formatted(silent, failing.disk(), silent, access.name(), ShellQuoter.of(silent)));
     }
   }

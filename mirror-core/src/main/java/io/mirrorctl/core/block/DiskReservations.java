@@ -120,9 +120,10 @@ final class DiskReservations {
             : "sg_persist --out --register --param-rk";
     return new DeviceException(
         IoFailure.BUSY,
-        ("%s: this host's identity is already registered with key %s, so the disk could not fence the two nodes separately."
-                + " If this host is a clone, give it its own %s and reconnect the disk."
-                + " If that node ran on this host and has stopped, remove its key: %s=0x%x %s")
+        ("%s: this host's identity is already registered with the key of another node"
+                + " (%s), so the disk could not fence that node and this one separately. If"
+                + " this host is a clone, give it its own %s and reconnect the disk. If the"
+                + " other node ran on this host and has stopped, remove its key: %s=0x%x %s")
             .formatted(name, other, identity, removal, other.number(), ShellQuoter.of(name)));
   }
 

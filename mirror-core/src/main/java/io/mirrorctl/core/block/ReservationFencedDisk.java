@@ -353,10 +353,10 @@ public final class ReservationFencedDisk implements FenceableDevice {
     if (!done) {
       throw new DeviceException(
           IoFailure.BUSY,
-          ("%s: this node is not registered with the disk any more, or another host has"
-                  + " reserved it; if no other host has, run mirrorctl eject NODE with this"
-                  + " node's name on another node, and this node will register again when it"
-                  + " rejoins")
+          ("%s: this node is no longer registered with the disk, or another host has"
+                  + " reserved the disk. If no other host has reserved it, run mirrorctl eject"
+                  + " NODE on another node, where NODE is the name of this node; this node"
+                  + " registers again when it rejoins")
               .formatted(disk.name()));
     }
   }

@@ -244,7 +244,7 @@ final class ClusteredArrayJoiner {
           boolean mayChange = needTakeover > 0 || isAnyNodeUnreachable();
           if (!mayChange || !mayRetry) {
             throw new IOException(
-                "%s has %d slots, and none is free: %d nodes have it in use, %d slots wait for a takeover"
+                "%s has %d bitmap slots, and none is free: %d are used by nodes, and %d are waiting for a takeover"
                     .formatted(name, identity.slots(), members, needTakeover));
           }
           sleepBeforeRetry();

@@ -162,7 +162,7 @@ final class DiskServerNodeFencer {
         case BEFORE_USE ->
             LOG.log(
                 Level.INFO,
-                "{0} is unreachable; {1} will be fenced on that disk before it is used again",
+                "{0} is unreachable; {1} will be fenced on that disk before the disk is used again",
                 disk.name(),
                 who);
         case NOT_POSSIBLE -> {}

@@ -33,7 +33,7 @@ public sealed interface StoreOp {
     }
     if (size > Store.COMMIT_BYTES) {
       throw new IllegalArgumentException(
-          "a commit of %d parts and %d bytes on %s ... is too large: at most %d"
+          "a commit of %d operations and %d bytes, starting with %s, is too large; the maximum is %d bytes"
               .formatted(ops.size(), size, ops.getFirst().path(), Store.COMMIT_BYTES));
     }
     return List.copyOf(ops);

@@ -167,7 +167,7 @@ final class ZooKeeperConnector {
   private StoreException refused() {
     return new StoreException(
         Kind.USER_REFUSED,
-        "ZooKeeper %s refuses the session to %s".formatted(servers(), describeUser()));
+        "ZooKeeper %s refused to open a session for %s".formatted(servers(), describeUser()));
   }
 
   private String describeUser() {

@@ -63,8 +63,8 @@ class ClusterArrayTest {
       ClusterRig.Node third = rig.member(3);
       assertThatThrownBy(third::assemble)
           .isInstanceOf(IOException.class)
-          .hasMessageContaining("2 slots")
-          .hasMessageContaining("2 nodes have it in use");
+          .hasMessageContaining("2 bitmap slots")
+          .hasMessageContaining("2 are used by nodes");
       first.array().stop();
       third.assemble();
       assertThat(third.array().slot()).isZero();

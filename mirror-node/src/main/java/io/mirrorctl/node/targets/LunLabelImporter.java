@@ -83,7 +83,7 @@ final class LunLabelImporter {
     if (!wanted.moved() && !isOurs(last)) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "the disks of %s say that it %s %s, and hosts treat two LUNs with the same WWID as one disk; add --moved if the disks have moved here, which keeps its number and WWID%s, or --copy if they are a copy, which gets a new WWID"
+          "the LUN label of %s says that the array %s %s, and hosts treat two LUNs with the same WWID as one disk; if the disks have moved here, add --moved: the LUN keeps its number and WWID%s. If they are a copy, add --copy: the LUN gets a new WWID"
               .formatted(
                   wanted.array(),
                   mapped ? "is" : "was",
@@ -114,7 +114,7 @@ final class LunLabelImporter {
     if (!wanted.moved() || !wanted.force()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "the reservations in the LUN label of %s may be outdated, because the array was used or unmapped without an update of the label, for example by an earlier release; a fenced host could write again. Stop the hosts that rely on reservations, then map it with --moved --force, which keeps its number and WWID and clears all reservations%s"
+          "the reservations in the LUN label of %s may be outdated, so a fenced host might be able to write again. The array was used or unmapped without an update of the label, for example by an earlier release. Stop the hosts that rely on reservations, and then map the array with --moved --force; the LUN keeps its number and WWID, and all reservations are cleared%s"
               .formatted(
                   wanted.array(),
                   wanted.atomic()

@@ -178,7 +178,7 @@ final class LunLabelUpdater {
           && !onDisks.get().reservations().equals(own.reservations())) {
         LOG.log(
             Level.ERROR,
-            "{0} is not served, because both its LUN label and the state of this node may have outdated reservations; stop the hosts that rely on reservations, then unmap the LUN and map it again, which clears them",
+            "{0} is not served, because the reservations in its LUN label and those stored on this node may both be outdated; stop the hosts that rely on reservations, and then unmap the LUN and map it again to clear the reservations",
             lun.array());
         return false;
       }

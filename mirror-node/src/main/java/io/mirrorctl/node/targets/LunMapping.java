@@ -132,8 +132,9 @@ final class LunMapping {
     if (!users.isEmpty()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          ("LUN %d of %s was another array, which %s may still have open, so its writes"
-                  + " could reach this array; omit --lun, or log out of the target on that host first")
+          ("LUN %d of %s previously belonged to another array, and %s may still have"
+                  + " that LUN open, so writes meant for the other array could reach this one;"
+                  + " omit --lun, or log out of the target on that host first")
               .formatted(number, record.name(), String.join(", ", users)));
     }
     return number;
@@ -147,8 +148,9 @@ final class LunMapping {
     if (record.lun(number).isPresent()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          ("%s was LUN %d of %s, which is %s now, and hosts may still expect %s at that"
-                  + " number; unmap the other array first, or choose a number with --lun")
+          ("%s was LUN %d of %s, but that number now belongs to %s, and hosts may still"
+                  + " expect %s at that number; unmap the other array first, or choose a number"
+                  + " with --lun")
               .formatted(
                   wanted.array(),
                   number,

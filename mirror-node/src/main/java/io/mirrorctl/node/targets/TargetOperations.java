@@ -130,8 +130,8 @@ public final class TargetOperations {
     if (!elsewhere.isEmpty() || !target.retire()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          ("%s is not deleted, as %s may be using it; log out on that host, or revoke"
-                  + " its access with mirrorctl target deny %s INITIATOR")
+          ("%s was not deleted, because %s may be using it; log out on that host, or"
+                  + " revoke the host's access with mirrorctl target deny %s INITIATOR")
               .formatted(
                   name,
                   String.join(", ", elsewhere.isEmpty() ? target.initiators() : elsewhere),

@@ -75,7 +75,7 @@ class MultiHeadTargetServiceTest extends MultiNodeFixture {
       Nexus session = there.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
       there.joint.refresh();
       assertThatThrownBy(() -> here.targets.operations().change(new TargetChangeRequest.Delete(A)))
-          .hasMessageContaining("is not deleted, as " + HOST + " (at n2) may be using it");
+          .hasMessageContaining("was not deleted, because " + HOST + " (at n2) may be using it");
 
       session.close();
       there.joint.refresh();

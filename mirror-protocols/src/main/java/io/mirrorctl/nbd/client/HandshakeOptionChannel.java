@@ -115,7 +115,7 @@ final class HandshakeOptionChannel {
     } catch (EOFException e) {
       throw new DeviceException(
           IoFailure.GONE,
-          "the server closed the connection when export \"%s\" was requested; it may not have it"
+          "the server closed the connection when export \"%s\" was requested; the export may not exist"
               .formatted(name),
           e);
     }

@@ -114,7 +114,8 @@ public record RegistrationRequest(
             LOG.log(
                 Level.WARNING,
                 "a LUN has reached its limit of {0} reservation keys, of which {1} belong to"
-                    + " {2}; a registered host can remove them with CLEAR",
+                    + " {2}; a registered host can send PERSISTENT RESERVE OUT with CLEAR, which"
+                    + " removes the keys of all hosts and releases the reservation",
                 Reservations.MAX_REGISTRATIONS,
                 most.getValue(),
                 most.getKey()));

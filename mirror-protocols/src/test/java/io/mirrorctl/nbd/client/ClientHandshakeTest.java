@@ -174,7 +174,7 @@ class ClientHandshakeTest {
   void aServerThatHangsUpAtTheExportNameHasNoSuchExport() throws Exception {
     refused(
         IoFailure.GONE,
-        "may not have it",
+        "the export may not exist",
         withoutChunks()
             .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ERR_UNSUP)
             .bytes());

@@ -124,8 +124,9 @@ abstract class ArraySubcommand extends NodeSubcommand {
       if (member.badBytes() > 0) {
         throw new CommandException(
             ExitCode.FAILED,
-            ("%s lacks %s that no disk could read; mirrorctl examine %s lists the sectors."
-                    + " Restore the affected data from a backup; overwriting the sectors repairs them")
+            ("%s is missing %s of data that could not be read from any other disk;"
+                    + " mirrorctl examine %s lists the sectors. Restore the affected data from a"
+                    + " backup; overwriting the sectors repairs them")
                 .formatted(
                     member.path(),
                     ByteSize.text(member.badBytes()),

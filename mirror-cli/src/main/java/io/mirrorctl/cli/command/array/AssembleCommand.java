@@ -110,8 +110,8 @@ public final class AssembleCommand extends NodeSubcommand {
   private ExitCode scan(Console console) throws IOException, InterruptedException {
     if (name.isPresent() || remember || run || readOnly || force || coherent) {
       throw usage(
-          "--scan accepts neither an array nor array options; set them in the node's"
-              + " configuration file");
+          "--scan cannot be combined with an array name or with array options; specify"
+              + " arrays and their options in the node's configuration file");
     }
     DiskScanResult result = ask(console, new NodeRequest.Scan());
     result.unreadable().forEach(reason -> console.note("left out: %s", reason));

@@ -324,7 +324,7 @@ class ClusterCommandsTest {
   void anExclusiveOperationSucceedsImmediatelyAfterTheStopOnTheOtherNode() {
     assembleOnBoth();
     assertThat(one.run("grow", "m", "--logical-block-size", "4096").err())
-        .contains("no other node has it in use", "n2; stop it there first");
+        .contains("while other nodes are using the array", "n2; stop it there first");
     two.done("stop", "m");
     one.done("grow", "m", "--logical-block-size", "4096");
   }
@@ -358,8 +358,8 @@ class ClusterCommandsTest {
       Cli.Run refused = one.run("grow", "own", change.get(0), change.get(1));
       assertThat(refused.code()).isEqualTo(4);
       assertThat(refused.err())
-          .contains("h1 has it attached")
-          .contains("run mirrorctl detach own there first");
+          .contains("h1 has attached the array")
+          .contains("first run mirrorctl detach own on that host");
     }
     device.detach();
     soon().until(() -> one.run("grow", "own", "--bitmap", "clustered").code() == 0);

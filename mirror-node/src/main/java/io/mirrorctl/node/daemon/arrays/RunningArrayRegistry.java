@@ -461,7 +461,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
     for (RunningArray array : running.values()) {
       if (array.has(disk)) {
         throw ArrayException.failed(
-            "%s is in array %s, which this node runs; stop or remove it there first"
+            "%s is a member of array %s, which is running on this node; first stop that array, or remove the disk from it"
                 .formatted(disk, array.name()));
       }
     }

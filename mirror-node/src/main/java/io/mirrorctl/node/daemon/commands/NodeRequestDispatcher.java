@@ -202,7 +202,7 @@ public final class NodeRequestDispatcher {
     Optional<String> missing = scans.reason(array);
     if (missing.isPresent()) {
       throw ArrayException.failed(
-          "%s is not in use yet, and assembly is retried until you run stop %s: %s"
+          "%s has not been started yet (assembly is retried until you run stop %s): %s"
               .formatted(array, array, missing.get()));
     }
     return detail(arrays.find(array));

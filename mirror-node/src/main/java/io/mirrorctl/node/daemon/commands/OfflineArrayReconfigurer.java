@@ -187,7 +187,7 @@ record OfflineArrayReconfigurer(
         arrays.find(array.uuid()).filter(one -> !one.equals(array)).findFirst();
     if (look.isPresent()) {
       throw ArrayException.refused(
-          "its %s cannot change while the array is also assembled as %s; stop that one first"
+          "the %s of the array cannot be changed while the array is also assembled under the name %s; stop it under that name first"
               .formatted(what, look.get().name()));
     }
     String others =
@@ -197,13 +197,13 @@ record OfflineArrayReconfigurer(
             .collect(joining(", "));
     if (!others.isEmpty()) {
       throw ArrayException.refused(
-          "its %s can change only while no other node has it in use, but it is in use on %s; stop it there first"
+          "the %s of the array cannot be changed while other nodes are using the array, and it is in use on %s; stop it there first"
               .formatted(what, others));
     }
     if (array.request().coherent()) {
       throw ArrayException.failed(
-          "it was assembled with --coherent; stop it and assemble it without that"
-              + " option to change its "
+          "the array was assembled with --coherent; stop it and assemble it without"
+              + " that option to change its "
               + what);
     }
   }
@@ -238,9 +238,9 @@ record OfflineArrayReconfigurer(
     Optional<String> host = arrays.attachedBy(array.name());
     if (host.isPresent()) {
       throw ArrayException.refused(
-          ("host %s has it attached, and could not continue to use it after the change;"
-                  + " run mirrorctl detach %s there first, or, if that host is permanently gone,"
-                  + " attach and detach it on another one")
+          ("host %s has attached the array and could not continue to use it after the"
+                  + " change; first run mirrorctl detach %s on that host. If that host is"
+                  + " permanently lost, attach the array on another host and then detach it")
               .formatted(host.get(), array.name()));
     }
   }

@@ -433,10 +433,10 @@ public final class AssemblyDiskSelector {
         && members.stream().map(FoundMember::device).noneMatch(last.get().holders()::contains)) {
       refuseStaleMembers(array); // This refusal names the correct disks, if they are present.
       throw ArrayException.refused(
-              ("%s had been marked as failed when the array was last in use here, on %s;"
-                      + " start the array with one of those disks. If all of them are permanently"
-                      + " lost, use --run --force; all writes that the stale disk missed are then"
-                      + " lost")
+              ("when the array was last in use here, %s had been marked as failed, and the"
+                      + " array was running on %s; start the array with one of those disks. If all of"
+                      + " them are permanently lost, use --run --force; all writes that the stale"
+                      + " disk missed are then lost")
                   .formatted(members.text(), String.join(" and ", last.get().shown())))
           .withRemedy(ArrayException.Remedy.OPERATOR);
     }
@@ -532,7 +532,7 @@ public final class AssemblyDiskSelector {
     long events = opened.stream().mapToLong(Superblock::events).reduce(0, Math::max);
     if (own.isPresent() && own.get().events() > events) {
       throw ArrayException.refused(
-          "%s, and the array kept running there without the other disks"
+          "%s; that disk is newer than the other disks, because the array kept running on it without them"
               .formatted(why.getMessage()));
     }
   }

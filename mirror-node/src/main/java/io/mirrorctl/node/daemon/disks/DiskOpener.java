@@ -190,8 +190,9 @@ public final class DiskOpener {
     if (minimum > MAX_MIN_REQUEST_BYTES) {
       device.close();
       throw new IOException(
-          ("%s: its server accepts no request below %d bytes, but md writes blocks of"
-                  + " %d; configure the server to accept them (nbdkit: --filter=blocksize)")
+          ("%s: its server rejects requests smaller than %d bytes, but md writes blocks"
+                  + " of %d bytes; configure the server to accept smaller requests (nbdkit:"
+                  + " --filter=blocksize)")
               .formatted(disk, minimum, MAX_MIN_REQUEST_BYTES));
     }
     return device;

@@ -170,9 +170,9 @@ public final class LunWriteProtection {
     }
     return new CommandException(
         ExitCode.PROTECTED,
-        ("%s can be written to by NBD clients that are connected (%s), and those clients"
-                + " ignore SCSI reservations; disconnect them%s, or let both write with"
-                + " --shared-with-nbd")
+        ("%s is writable by connected NBD clients (%s), which ignore SCSI"
+                + " reservations; disconnect them%s, or use --shared-with-nbd to let both NBD"
+                + " clients and iSCSI initiators write")
             .formatted(name, String.join(", ", writers), attached));
   }
 

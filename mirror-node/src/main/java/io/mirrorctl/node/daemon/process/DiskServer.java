@@ -156,9 +156,9 @@ public final class DiskServer implements Closeable {
     Optional<String> foreign = ExistingDataDetector.findBesideArrays(disk);
     if (foreign.isPresent()) {
       throw ArrayException.refused(
-          ("%s holds %s, and nodes would treat it as a raw disk; serve an empty disk, or"
-                  + " back this one up first: --force serves it anyway, and its contents are lost"
-                  + " when a client writes to it")
+          ("%s holds %s, but nodes would treat it as a raw disk; serve an empty disk, or"
+                  + " back up this one first. If you use --force, the disk is served anyway, and"
+                  + " its contents are lost when a client writes to it")
               .formatted(disk.name(), foreign.get()));
     }
   }

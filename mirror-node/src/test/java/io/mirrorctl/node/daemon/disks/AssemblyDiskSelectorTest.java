@@ -211,7 +211,7 @@ class AssemblyDiskSelectorTest {
     assertThatThrownBy(() -> catalog.decide(request, Optional.empty(), Set.of()))
         .isInstanceOf(ArrayException.class)
         .hasMessageContaining(
-            "had been marked as failed when the array was last in use here, on " + disks.get(1));
+            "had been marked as failed, and the array was running on " + disks.get(1));
   }
 
   /** Another node may have re-added the disk. */

@@ -81,7 +81,7 @@ class LunWriteProtectionTest {
   @Test
   void anArrayIsKeptOnceItsLastWriterHasGone() throws IOException {
     try (NbdDevice _ = connect()) {
-      assertThatThrownBy(() -> claims.claim(VOL)).hasMessageContaining("vol can be written to by");
+      assertThatThrownBy(() -> claims.claim(VOL)).hasMessageContaining("vol is writable by");
       assertThat(claims.claimElsewhere(VOL)).hasSize(1);
       assertThat(claims.isExclusive(VOL)).isFalse();
     }
@@ -110,9 +110,9 @@ class LunWriteProtectionTest {
   void writersKeepAnArrayFromInitiatorsEvenIfItIsOpenUnderAnotherName() throws Exception {
     export("look");
     try (NbdDevice _ = connect()) {
-      assertThatThrownBy(() -> claims.claim(VOL)).hasMessageContaining("vol can be written to by");
+      assertThatThrownBy(() -> claims.claim(VOL)).hasMessageContaining("vol is writable by");
       assertThat(exports.remove("look")).isTrue();
-      assertThatThrownBy(() -> claims.claim(VOL)).hasMessageContaining("vol can be written to by");
+      assertThatThrownBy(() -> claims.claim(VOL)).hasMessageContaining("vol is writable by");
       assertThat(claims.claimElsewhere(VOL)).hasSize(1);
       assertThat(claims.isExclusive(VOL)).isFalse();
     }

@@ -126,10 +126,10 @@ public final class AssembledArrayState {
         && !options.force()
         && !options.readOnly()) {
       throw ArrayException.refused(
-              "the array is clustered and other nodes may be using it; assemble it on a node"
-                  + " of its cluster, or use --readonly. Otherwise, stop it on all other nodes"
-                  + " first: --force takes it for this node alone, which destroys data if another"
-                  + " node writes to it")
+              "the array is clustered and other nodes may be using it; assemble it on a"
+                  + " node of its cluster, or use --readonly. To use it on this node alone, first"
+                  + " stop it on all other nodes, and then use --force. With --force, data is"
+                  + " destroyed if another node writes to the array")
           .withRemedy(ArrayException.Remedy.OPERATOR);
     }
     checkSupported(plan, kind, options.readOnly());
@@ -167,7 +167,7 @@ public final class AssembledArrayState {
             .map(CandidateDisk::disk)
             .toList();
     return ArrayException.refused(
-            "the array has %1$d-byte sectors, which a cluster cannot serve from the %2$d-byte sectors of %3$s; use disks with %1$d-byte sectors. Only if its partitions and file systems were created for %2$d-byte sectors, and no other host is using it, assemble it with --force to serve it with those"
+            "the array has %1$d-byte sectors, but a cluster cannot serve them from the %2$d-byte sectors of %3$s; use disks with %1$d-byte sectors. Alternatively, assemble the array with --force to serve it with %2$d-byte sectors, but only if its partitions and file systems were created for that sector size and no other host is using it"
                 .formatted(size.bytes(), unit(plan), String.join(", ", disks)))
         .withRemedy(ArrayException.Remedy.OPERATOR);
   }
@@ -208,7 +208,7 @@ public final class AssembledArrayState {
           && candidate.metadata().bitmapHeaders().getFirst()
               instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader _, String reason)) {
         throw ArrayException.failed(
-            "%s: its write-intent bitmap cannot be used: %s; --readonly assembles the array"
+            "%s: its write-intent bitmap cannot be used: %s; you can still assemble the array with --readonly"
                 .formatted(candidate.disk(), reason));
       }
       if (kind != BitmapKind.NONE

@@ -57,8 +57,9 @@ public record MissingMembers(
     }
     if (!alone) {
       throw ArrayException.refused(
-          ("other nodes have the array in use with %s, not available here%s; start it"
-                  + " with the disks that detail lists on such a node")
+          ("other nodes are running the array with members (%s) that are not available"
+                  + " on this node%s; start the array with the disks that mirrorctl detail lists"
+                  + " on one of those nodes")
               .formatted(described(), leftOut()));
     }
     List<String> replaced = replaced();

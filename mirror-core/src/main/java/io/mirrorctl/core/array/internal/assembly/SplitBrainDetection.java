@@ -38,11 +38,12 @@ public final class SplitBrainDetection {
               && (!connected.contains(place.candidate()) || continuedInstead(own, freshest));
       if (wentOnAlone) {
         throw ArrayException.refused(
-            ("%s (events %d) and %s (events %d) each continued without the other, so"
-                    + " both may hold newer data and cannot be merged; first assemble each side"
-                    + " alone with --readonly --run and copy what you need. Then assemble the"
-                    + " side to keep with --run, run zero-superblock on the other and add it;"
-                    + " changes that only the other side holds are lost")
+            ("%s (event count %d) and %s (event count %d) were used separately, so each"
+                    + " may hold data that the other lacks, and they cannot be merged. First"
+                    + " assemble each side alone with --readonly --run and copy what you need. Then"
+                    + " assemble the side to keep with --run, run zero-superblock on the disks of"
+                    + " the other side, and add them to the array; changes that only the other side"
+                    + " holds are lost")
                 .formatted(place.candidate().disk(), own.events(), current, freshest.events()));
       }
       boolean sameEventsOtherRoles =
@@ -55,10 +56,11 @@ public final class SplitBrainDetection {
               && !sameRoles(own.settled(), freshest.settled());
       if (sameEventsOtherRoles) {
         throw ArrayException.refused(
-            ("%s has the same events (%d) as the other members but other roles, so their"
-                    + " histories have diverged; first assemble each side alone with --readonly --run"
-                    + " and copy what you need. Then assemble one side with --run; changes that only"
-                    + " the other side holds are lost when it is added again")
+            ("%s has the same event count (%d) as the other members but records different"
+                    + " roles, so their histories have diverged; first assemble each side alone"
+                    + " with --readonly --run and copy what you need. Then assemble one side with"
+                    + " --run; changes that only the other side holds are lost when that side is"
+                    + " added again")
                 .formatted(place.candidate().disk(), own.events()));
       }
     }

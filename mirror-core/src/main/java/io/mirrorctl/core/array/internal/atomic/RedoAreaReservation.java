@@ -239,9 +239,9 @@ public final class RedoAreaReservation {
         OptionalLong used = firstData(made.start(), made.end());
         if (used.isPresent()) {
           throw ArrayException.refused(
-              ("atomic writes take the last %d bytes of the array, and there is data at byte"
-                      + " %d; map the array without --atomic, or move that data first: --force"
-                      + " overwrites it, and the data in that area is lost")
+              ("atomic writes need the last %d bytes of the array, but there is data at byte"
+                      + " %d; map the array without --atomic, or move that data first. If you use"
+                      + " --force, that area is overwritten and its data is lost")
                   .formatted(made.end() - start, used.getAsLong()));
         }
       }

@@ -225,16 +225,16 @@ public final class NewMemberDiskInitializer {
     if (sector > unit.bytes() && block >= sector) {
       long step = sector / SectorRange.SECTOR_BYTES;
       throw ArrayException.failed(
-          ("%s has sectors of %d bytes, and the array ends inside one; use a disk with"
-                  + " smaller sectors. Alternatively, shrink the file system first, because data"
-                  + " beyond the new size is lost, and then run mirrorctl grow %s --size %dK"
-                  + " --force, stop the array and assemble it again")
+          ("%s has sectors of %d bytes, and the size of the array is not a multiple of"
+                  + " that; use a disk with smaller sectors. Alternatively, shrink the file"
+                  + " system first, because data beyond the new size is lost. Then run mirrorctl"
+                  + " grow %s --size %dK --force, stop the array and assemble it again")
               .formatted(
                   device.name(), sector, name, members.current().sizeSectors() / step * step / 2));
     }
     if (sector > block) {
       throw ArrayException.failed(
-          "%1$s has sectors of %2$d bytes, from which a cluster cannot serve the array's %3$d-byte sectors; use a disk with %3$d-byte sectors. Only if the array has no partition table and its file system supports 4096-byte sectors, run mirrorctl grow %4$s --logical-block-size 4096 instead"
+          "%1$s has sectors of %2$d bytes, so a cluster cannot use it to serve the array's %3$d-byte sectors; use a disk with %3$d-byte sectors. Alternatively, run mirrorctl grow %4$s --logical-block-size 4096, but only if the array has no partition table and its file system supports 4096-byte sectors"
               .formatted(device.name(), sector, block, name));
     }
   }
@@ -248,7 +248,7 @@ public final class NewMemberDiskInitializer {
     MemberSet set = members.current();
     if (set.superblock().bitmapOffset() % step != 0) {
       throw ArrayException.failed(
-          ("%s has sectors of %d bytes, and the array's bitmap begins inside one;"
+          ("%s has sectors of %d bytes, and the array's bitmap is not aligned to them;"
                   + " mirrorctl grow %s --bitmap none removes the bitmap, and --bitmap internal"
                   + " recreates it at an aligned position")
               .formatted(device.name(), sector, name));
@@ -260,10 +260,10 @@ public final class NewMemberDiskInitializer {
               - leg.member().superblock().dataOffset();
       if (!leg.isFaulty() && room < Math.ceilDiv(size, step) * step) {
         throw ArrayException.failed(
-            ("%s has sectors of %d bytes, and the array ends inside one, as %s does; use a"
-                    + " disk with sectors of %d bytes. Alternatively, shrink the file system first,"
-                    + " because data beyond the new size is lost, and then run mirrorctl grow %s"
-                    + " --size %dK --force")
+            ("%s has sectors of %d bytes, but the size of the array is not a multiple of"
+                    + " that, and %s is too small to round it up; use a disk with sectors of %d"
+                    + " bytes. Alternatively, shrink the file system first, because data beyond the"
+                    + " new size is lost, and then run mirrorctl grow %s --size %dK --force")
                 .formatted(
                     device.name(),
                     sector,

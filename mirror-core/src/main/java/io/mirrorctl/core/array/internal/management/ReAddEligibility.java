@@ -179,7 +179,7 @@ public final class ReAddEligibility {
     // The superblock may be missing, or may describe more space than the disk has.
     if (former.isEmpty()) {
       throw ArrayException.failed(
-          "%s has no usable superblock of a former member of this array, and cannot be re-added (it has %s); use add"
+          "%s cannot be re-added, because it has no usable superblock that identifies it as a former member of this array (it has %s); use add instead"
               .formatted(device.name(), ExistingDataDetector.find(device).orElse("no data")));
     }
     return former.get();

@@ -170,7 +170,7 @@ public final class DiskIdentityMonitor {
     }
     var cause =
         new DeviceException(
-            IoFailure.GONE, "another disk is at this address, with " + other.contents());
+            IoFailure.GONE, "another disk is at this address, and it has " + other.contents());
     String reason = "%s has %s".formatted(leg.member(), other.contents());
     if (other.isTaken()) {
       whenTaken.accept(reason);
@@ -257,7 +257,7 @@ public final class DiskIdentityMonitor {
       note(other);
       if (other.isPresent()) {
         throw new WrongDiskException(
-            "another disk now responds at this address, with " + other.get().contents());
+            "another disk now responds at this address, and it has " + other.get().contents());
       }
     }
 
@@ -272,7 +272,7 @@ public final class DiskIdentityMonitor {
         found = new Found(name, contents, before == null ? ticker.read() : before.since);
         LOG.log(
             Level.WARNING,
-            "{0} is not used because another disk has appeared at that address; the disk has {1}",
+            "{0} is not used because a different disk has appeared at that address; the new disk has {1}",
             name,
             contents);
         events.accept(new ArrayEvent.OtherDisk(name, contents));

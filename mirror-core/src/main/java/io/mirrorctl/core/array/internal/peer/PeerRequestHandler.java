@@ -203,7 +203,8 @@ public final class PeerRequestHandler implements ArrayControl {
     BitmapGeometry now = bitmap.geometry();
     if (next.chunkBytes() != now.chunkBytes() || next.strideBytes() != now.strideBytes()) {
       throw ArrayException.failed(
-          "the bitmap on this node has chunks of %d bytes".formatted(now.chunkBytes()));
+          "the new bitmap layout differs in chunk size or slot size from the bitmap on this node, which has chunks of %d bytes"
+              .formatted(now.chunkBytes()));
     }
     MemberSet set = members.current();
     for (MirrorLeg leg : set.legs()) {

@@ -120,15 +120,9 @@ class AssembledArrayStateTest {
         }
       }
       List<SimDisk> halves = again(disks);
-      refused(
-          ArrayException.Reason.PROTECTED,
-          "continued without the other",
-          () -> assemble(RUN, halves));
+      refused(ArrayException.Reason.PROTECTED, "were used separately", () -> assemble(RUN, halves));
       List<SimDisk> turned = again(List.of(halves.get(1), halves.get(0)));
-      refused(
-          ArrayException.Reason.PROTECTED,
-          "continued without the other",
-          () -> assemble(RUN, turned));
+      refused(ArrayException.Reason.PROTECTED, "were used separately", () -> assemble(RUN, turned));
     }
   }
 

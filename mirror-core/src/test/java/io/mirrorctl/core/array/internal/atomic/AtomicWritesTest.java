@@ -236,7 +236,7 @@ class AtomicWritesTest {
     assertThatThrownBy(() -> write(2)).isInstanceOf(DeviceException.class);
     array.device().write(size - 512, ArrayRig.filled(5, 512), WriteOption.NONE);
     assertThatThrownBy(() -> ArrayInternals.of(array).redo().create(false, 4096))
-        .hasMessageContaining("--force overwrites it");
+        .hasMessageContaining("If you use --force, that area is overwritten");
     ArrayInternals.of(array).redo().create(true, 4096);
     write(3);
     assertThat(read(array)).containsOnly(3);

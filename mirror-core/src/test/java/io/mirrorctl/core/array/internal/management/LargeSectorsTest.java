@@ -186,7 +186,7 @@ class LargeSectorsTest {
       SimDisk other = new SimDisk("other", DISK_BYTES, 4096);
       assertThatThrownBy(() -> mirror.array().members().add(other, false))
           .isInstanceOf(ArrayException.class)
-          .hasMessageContaining("the array ends inside one, as odd0 does")
+          .hasMessageContaining("is not a multiple of that, and odd0 is too small to round it up")
           .hasMessageContaining("mirrorctl grow test --size");
     }
   }

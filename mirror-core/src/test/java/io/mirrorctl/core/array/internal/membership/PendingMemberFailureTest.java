@@ -179,7 +179,7 @@ class PendingMemberFailureTest {
         .isLessThan(ArrayRig.superblock(disks.get(2)).events());
     assertThatThrownBy(() -> ArrayRig.assemble(ArrayOptions.DEFAULT.withForce(true), disks))
         .isInstanceOf(ArrayException.class)
-        .hasMessageContaining("each continued without the other");
+        .hasMessageContaining("were used separately");
   }
 
   /**
