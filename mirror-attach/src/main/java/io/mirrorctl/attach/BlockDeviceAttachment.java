@@ -402,7 +402,7 @@ public final class BlockDeviceAttachment implements Closeable {
    * writeback is still making progress.
    */
   public BooleanSupplier watchProgress() {
-    var progress = new WritebackProgress(env.millis());
+    var progress = new WritebackStallDetector(env.millis());
     return () -> {
       long sectors = device.map(BlockDeviceBackend::sectorsWritten).orElse(0L);
       return progress.sample(env.millis(), sectors, state.state().isServing()) && !blockedByUsers;

@@ -30,7 +30,7 @@ public enum BlockDeviceBackend {
       List<NativeFileDescriptor> sockets = NativeFileDescriptor.socketPair();
       try (NativeFileDescriptor kernelEnd = sockets.getFirst()) {
         server.serve(sockets.getLast());
-        Path device = KernelNbd.connect(kernelEnd, geometry);
+        Path device = KernelNbdConfigurator.connect(kernelEnd, geometry);
         try {
           Files.writeString(directory.resolve(CLIENT_PID), Files.readString(sys(device, "pid")));
         } catch (IOException e) {
@@ -43,7 +43,7 @@ public enum BlockDeviceBackend {
 
     @Override
     void grow(Path directory, Path device, long bytes) throws IOException {
-      KernelNbd.resize(device, bytes);
+      KernelNbdConfigurator.resize(device, bytes);
     }
 
     @Override

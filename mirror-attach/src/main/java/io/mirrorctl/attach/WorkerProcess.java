@@ -68,7 +68,7 @@ final class WorkerProcess {
     return launcher != null
         ? List.of(launcher, Worker.COMMAND, socket.toString())
         : JavaCommandLine.command(
-            AttachmentProcess.javaOptions(Worker.JAVA_OPTIONS),
+            AttachmentProcessLauncher.javaOptions(Worker.JAVA_OPTIONS),
             List.of(Worker.COMMAND, socket.toString()));
   }
 

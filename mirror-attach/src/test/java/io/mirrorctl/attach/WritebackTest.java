@@ -48,7 +48,7 @@ class WritebackTest {
 
   @Test
   void aSlowWritebackHasNoDeadlineUntilItStalls() {
-    var progress = new WritebackProgress(0);
+    var progress = new WritebackStallDetector(0);
     for (long minute = 1; minute <= 60; minute++) {
       assertThat(progress.sample(minute * 60_000, minute, true)).isTrue();
     }
@@ -58,7 +58,7 @@ class WritebackTest {
 
   @Test
   void withoutANodeOnlyAFailoverIsAwaited() {
-    var progress = new WritebackProgress(0);
+    var progress = new WritebackStallDetector(0);
 
     assertThat(progress.sample(12_000, 0, false)).isTrue();
     assertThat(progress.sample(20_000, 0, false)).isFalse();

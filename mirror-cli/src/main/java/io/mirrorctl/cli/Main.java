@@ -17,7 +17,7 @@ public final class Main {
     if (servesWriteback(List.of(args))) {
       PrctlIoFlusherFlag.markProcess(); // This call may restart the JVM, so it comes first.
     }
-    OutOfMemoryExit.prepare();
+    OutOfMemoryExitHandler.prepare();
     LogSetup.takeOver();
     if (args.length == 2 && args[0].equals(Worker.COMMAND)) {
       Worker.run(Path.of(args[1]));

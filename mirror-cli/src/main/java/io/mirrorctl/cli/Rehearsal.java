@@ -33,7 +33,7 @@ final class Rehearsal {
    * Exits with status 0 on success.
    */
   public static void main(String[] args) {
-    OutOfMemoryExit.prepare();
+    OutOfMemoryExitHandler.prepare();
     LogSetup.takeOver();
     try {
       new Rehearsal(Path.of(args[0])).run();

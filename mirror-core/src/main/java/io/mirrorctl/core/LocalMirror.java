@@ -12,7 +12,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceChannel;
 import io.mirrorctl.core.block.FileDevice;
-import io.mirrorctl.core.block.SparseFile;
+import io.mirrorctl.core.block.SparseFileInitializer;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncThread;
@@ -136,7 +136,7 @@ public final class LocalMirror implements Mirror {
     try {
       for (Path disk : pathsOf(wanted)) {
         created.add(Files.createFile(disk));
-        SparseFile.initialize(disk, Math.ceilDiv(size + metadata, 1 << 20) << 20);
+        SparseFileInitializer.initialize(disk, Math.ceilDiv(size + metadata, 1 << 20) << 20);
       }
     } catch (IOException e) {
       deleteAll(created);

@@ -4,8 +4,8 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.dlm.callback.CallbackProxies;
-import io.mirrorctl.dlm.callback.Callbacks;
+import io.mirrorctl.dlm.callback.CallbackExecutor;
+import io.mirrorctl.dlm.callback.CallbackExecutorProxies;
 import io.mirrorctl.dlm.lock.ApplicationLockspace;
 import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
@@ -83,17 +83,19 @@ public final class LockManager implements AutoCloseable {
   private final Loop loop;
   private final Membership membership;
   private final Membership callerMembership;
-  private final Callbacks callbacks;
+  private final CallbackExecutor callbacks;
   private final Duration lastTasks;
   private final JoinedLockspaces lockspaces = new JoinedLockspaces();
   private final List<BroadcastChannel> channels = new ArrayList<>();
   private final AtomicBoolean closed = new AtomicBoolean();
 
-  private LockManager(Loop loop, Membership membership, Callbacks callbacks, Duration lastTasks) {
+  private LockManager(
+      Loop loop, Membership membership, CallbackExecutor callbacks, Duration lastTasks) {
     this.loop = loop;
     this.membership = membership;
     this.callbacks = callbacks;
-    this.callerMembership = CallbackProxies.service(Membership.class, membership, callbacks);
+    this.callerMembership =
+        CallbackExecutorProxies.service(Membership.class, membership, callbacks);
     this.lastTasks = lastTasks;
   }
 
@@ -147,7 +149,7 @@ public final class LockManager implements AutoCloseable {
       throws IOException {
     var halting = new AtomicReference<Membership>();
     Loop loop = Loop.start("mirror-dlm-" + settings.node(), (_, e) -> failed(halting.get(), e));
-    var callbacks = new Callbacks(Env.system(), e -> failed(halting.get(), e));
+    var callbacks = new CallbackExecutor(Env.system(), e -> failed(halting.get(), e));
     Executor haltingOnFailure = task -> callbacks.execute(() -> runOrHalt(task, halting.get()));
     halting.set(
         Membership.of(
@@ -156,9 +158,10 @@ public final class LockManager implements AutoCloseable {
                 loop,
                 Env.system(),
                 timeout -> connect(servers, timeout, loop),
-                CallbackProxies.listener(MembershipListener.class, listener, haltingOnFailure),
-                CallbackProxies.listener(Arbiter.class, arbiter, callbacks),
-                CallbackProxies.listener(FenceAgent.class, fence, callbacks),
+                CallbackExecutorProxies.listener(
+                    MembershipListener.class, listener, haltingOnFailure),
+                CallbackExecutorProxies.listener(Arbiter.class, arbiter, callbacks),
+                CallbackExecutorProxies.listener(FenceAgent.class, fence, callbacks),
                 PAST)));
     return join(loop, halting.get(), callbacks, settings.lastTasks(), limit);
   }
@@ -167,7 +170,11 @@ public final class LockManager implements AutoCloseable {
    * Joins with a prepared {@code Membership}, and takes ownership of the membership's event loop.
    */
   static LockManager join(
-      Loop loop, Membership membership, Callbacks callbacks, Duration lastTasks, Duration limit)
+      Loop loop,
+      Membership membership,
+      CallbackExecutor callbacks,
+      Duration lastTasks,
+      Duration limit)
       throws IOException {
     LockManager manager = new LockManager(loop, membership, callbacks, lastTasks);
     boolean joined = false;
@@ -227,7 +234,7 @@ public final class LockManager implements AutoCloseable {
   }
 
   private LockspaceListener relayed(LockspaceListener listener) {
-    return CallbackProxies.listener(LockspaceListener.class, listener, callbacks);
+    return CallbackExecutorProxies.listener(LockspaceListener.class, listener, callbacks);
   }
 
   /** Joins a lockspace whose futures and callbacks run on the loop. */
@@ -265,7 +272,7 @@ public final class LockManager implements AutoCloseable {
             membership,
             node(),
             relayed(listener),
-            CallbackProxies.listener(MessageListener.class, receiver, callbacks));
+            CallbackExecutorProxies.listener(MessageListener.class, receiver, callbacks));
     Lockspace lockspace =
         joined(name, () -> binding.join(name, settings.lockspace(), settings.limit()));
     BroadcastChannel channel = binding.channel().channel();
@@ -301,11 +308,12 @@ public final class LockManager implements AutoCloseable {
     String what = "joining the broadcasts of lockspace " + name;
     switch (await(channel.join().outcome(), what)) {
       case Begun.Open(var transaction) -> {
-        var first = new BroadcastChannelJoinAttempt(transaction);
+        var first = new ChannelJoinTransaction(transaction);
         boolean done = false;
         try {
           var learnt = new CompletableFuture<Void>();
-          Transaction relayed = CallbackProxies.service(Transaction.class, first, callbacks);
+          Transaction relayed =
+              CallbackExecutorProxies.service(Transaction.class, first, callbacks);
           callbacks.execute(() -> runFirstTransaction(settings, relayed, learnt));
           await(learnt, what);
           await(first.end(), what);
@@ -320,7 +328,7 @@ public final class LockManager implements AutoCloseable {
     }
   }
 
-  private void abandonJoin(BroadcastChannelJoinAttempt first, String what) {
+  private void abandonJoin(ChannelJoinTransaction first, String what) {
     if (first.hasSent()) {
       membership.halt(what + " failed half-way: the next holder of the token has to settle it");
     } else {

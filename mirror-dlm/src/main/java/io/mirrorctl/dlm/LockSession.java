@@ -3,7 +3,7 @@ package io.mirrorctl.dlm;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.dlm.callback.Callbacks;
+import io.mirrorctl.dlm.callback.CallbackExecutor;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
@@ -86,7 +86,7 @@ final class LockSession {
         LockManager.join(
             loop,
             membership.get(),
-            new Callbacks(env, onFailure),
+            new CallbackExecutor(env, onFailure),
             settings.lastTasks(),
             LockManager.JOIN_TIMEOUT),
         loop,

@@ -20,7 +20,7 @@ import io.mirrorctl.scsi.state.LunStateContract;
 import io.mirrorctl.scsi.state.ModePageSettings;
 import io.mirrorctl.scsi.state.NexusSession;
 import io.mirrorctl.scsi.state.Registrant;
-import io.mirrorctl.scsi.state.SessionReservations;
+import io.mirrorctl.scsi.state.VolatileLunState;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -144,14 +144,13 @@ class ClusterLunAdmissionGateTest {
             new Registrant(new InitiatorPort("iqn.a", 1), new TargetPort("iqn.t", 1)),
             head.incarnation(),
             1);
-    var holds =
-        new SessionReservations(Optional.of(session), ImmutableSet.of(), Optional.of(session));
+    var holds = new VolatileLunState(Optional.of(session), ImmutableSet.of(), Optional.of(session));
     return head.begin(() ->
         head.state.change(new Change(Cause.HOLD, Optional.of(session)), now -> now.with(holds)));
   }
 
   private static boolean isHeld(SimulatedHead head) {
-    return !head.state.record().holds().equals(SessionReservations.NONE);
+    return !head.state.record().holds().equals(VolatileLunState.NONE);
   }
 
   @Test

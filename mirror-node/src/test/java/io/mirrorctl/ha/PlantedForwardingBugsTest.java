@@ -56,8 +56,8 @@ class PlantedForwardingBugsTest {
         bug(
             "a head keeps the gate during a visit",
             RUNNER,
-            "task.leave(); // See enterAndHandle for the reason. return new RangeOwnerForwardedTask",
-            "return new RangeOwnerForwardedTask",
+            "task.leave(); // See enterAndHandle for the reason. return new CommandForwardedToRangeOwner",
+            "return new CommandForwardedToRangeOwner",
             RESERVATION,
             "[the reservation]"),
         bug(
@@ -68,7 +68,7 @@ class PlantedForwardingBugsTest {
             SharedRanges ranges = task.unit().device().ranges();
             if (modifies() && !task.nexus().isGuest() && ranges.areElsewhere(task.offset(), task.bytes())) {
               task.leave();
-              return new RangeOwnerForwardedTask(task, ranges).execute(task.unit().groups().neighbour());
+              return new CommandForwardedToRangeOwner(task, ranges).execute(task.unit().groups().neighbour());
             }
             return opcode.handler().run(task);
             """,

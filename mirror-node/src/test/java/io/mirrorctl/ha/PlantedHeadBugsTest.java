@@ -124,8 +124,8 @@ class PlantedHeadBugsTest {
           bug(
               "a standalone node does not save registrations",
               "scsi/state/LunRecord",
-              "sanitizing, reservations, SessionReservations.NONE,",
-              "sanitizing, Reservations.NONE, SessionReservations.NONE,",
+              "sanitizing, reservations, VolatileLunState.NONE,",
+              "sanitizing, Reservations.NONE, VolatileLunState.NONE,",
               HeadSimulationRun.ALONE,
               "the node starts with"),
           bug(

@@ -54,7 +54,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
   private SimulatedStoreClient store;
   private boolean open;
   private boolean halted;
-  ClusterLunAdmissionManager gates;
+  IscsiHeadGroupMembership gates;
   LunRecordAccessor state;
   SimulatedRanges ranges;
 
@@ -150,7 +150,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
     membership.onViewChange(slots::nodesGone);
     slots.nodesGone();
     takeOver();
-    gates = ClusterLunAdmissionManager.join(cluster, membership, Map.of());
+    gates = IscsiHeadGroupMembership.join(cluster, membership, Map.of());
   }
 
   @Override

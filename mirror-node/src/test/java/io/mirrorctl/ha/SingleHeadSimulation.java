@@ -19,7 +19,7 @@ import io.mirrorctl.scsi.state.LunRecordStore;
 import io.mirrorctl.scsi.state.NexusSession;
 import io.mirrorctl.scsi.state.Registrant;
 import io.mirrorctl.scsi.state.Reservations;
-import io.mirrorctl.scsi.state.SessionReservations;
+import io.mirrorctl.scsi.state.VolatileLunState;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.LinkedHashMap;
@@ -193,8 +193,7 @@ final class SingleHeadSimulation {
           "the node starts with %s, and initiators know %s",
           first.reservations(),
           answered);
-      check(
-          first.holds().equals(SessionReservations.NONE), "a hold outlasts its process: %s", first);
+      check(first.holds().equals(VolatileLunState.NONE), "a hold outlasts its process: %s", first);
       answered = first.reservations();
       inDoubt = Optional.empty();
       state.listen(this::changed);
@@ -279,7 +278,7 @@ final class SingleHeadSimulation {
      */
     private void hold(int initiator) throws ScsiStatusException, InterruptedException {
       var session = new NexusSession(registrant(initiator), 0, ++sessions);
-      var held = new SessionReservations(Optional.of(session), ImmutableSet.of(), Optional.empty());
+      var held = new VolatileLunState(Optional.of(session), ImmutableSet.of(), Optional.empty());
       var _ =
           state.change(
               new Change(Cause.HOLD, Optional.of(session)),

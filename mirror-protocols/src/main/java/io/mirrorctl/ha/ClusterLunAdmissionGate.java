@@ -31,7 +31,7 @@ import java.util.function.LongPredicate;
  * sessions held.
  *
  * <p>The head admits commands only if the node's lease is valid. A command may still complete after
- * the lease has expired. The head therefore checks {@link ClusterLunAdmissionManager#hasLease}
+ * the lease has expired. The head therefore checks {@link IscsiHeadGroupMembership#hasLease}
  * immediately before it responds to an initiator.
  */
 public final class ClusterLunAdmissionGate implements LunAdmissionGate {
@@ -46,7 +46,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
 
   private static final Duration RETRY_DELAY = Duration.ofMillis(100);
 
-  private final ClusterLunAdmissionManager gates;
+  private final IscsiHeadGroupMembership gates;
   private final UUID array;
   private final Env env;
   private final ClusterLunStore kept;
@@ -66,10 +66,10 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   private final AtomicBoolean wanted = new AtomicBoolean();
 
   private final Runnable viewChanged = this::viewChanged;
-  private final ClusterLunAdmissionManager.Restorer restorer;
+  private final IscsiHeadGroupMembership.Restorer restorer;
   private volatile Consumer<LongPredicate> onDeaths = _ -> {};
 
-  private ClusterLunAdmissionGate(ClusterLunAdmissionManager gates, UUID array, long identity) {
+  private ClusterLunAdmissionGate(IscsiHeadGroupMembership gates, UUID array, long identity) {
     this.gates = gates;
     this.array = array;
     this.env = gates.env();
@@ -91,7 +91,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
    * @param identity the identity that the logical unit uses until its record is known
    * @throws IOException if the record cannot be used, or this node is out of the cluster
    */
-  public static LunRecordAccessor open(ClusterLunAdmissionManager gates, UUID array, long identity)
+  public static LunRecordAccessor open(IscsiHeadGroupMembership gates, UUID array, long identity)
       throws IOException {
     var gate = new ClusterLunAdmissionGate(gates, array, identity);
     return LunRecordAccessor.open(gate.copy, gate);

@@ -21,7 +21,7 @@ final class ClusterLunStore implements LunRecordStore {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
   private static final int MAX_POLLS = 50;
 
-  private final ClusterLunAdmissionManager gates;
+  private final IscsiHeadGroupMembership gates;
   private final UUID array;
 
   /**
@@ -39,7 +39,7 @@ final class ClusterLunStore implements LunRecordStore {
   /** The version of the record in the store. */
   private OptionalInt stored = OptionalInt.empty();
 
-  ClusterLunStore(ClusterLunAdmissionManager gates, UUID array) {
+  ClusterLunStore(IscsiHeadGroupMembership gates, UUID array) {
     this.gates = gates;
     this.array = array;
   }

@@ -56,7 +56,7 @@ final class LunAdmissionLock {
    * @param wanted runs on the event loop when another head is waiting for EX. The callback runs
    *     again whenever this head is granted PR and the other head is still waiting
    */
-  LunAdmissionLock(ClusterLunAdmissionManager gates, UUID array, Runnable wanted) {
+  LunAdmissionLock(IscsiHeadGroupMembership gates, UUID array, Runnable wanted) {
     this.lockspace = gates.lockspace();
     this.env = gates.env();
     this.overdue = new LunAdmissionWatchdog(gates);

@@ -36,14 +36,14 @@ final class LunAdmissionWatchdog {
    */
   private static final long IDLE_RESET_NANOS = TimeUnit.SECONDS.toNanos(10);
 
-  private final ClusterLunAdmissionManager gates;
+  private final IscsiHeadGroupMembership gates;
   private final Env env;
   private long begun;
   private long ended;
   private long waited;
   private volatile boolean changed;
 
-  LunAdmissionWatchdog(ClusterLunAdmissionManager gates) {
+  LunAdmissionWatchdog(IscsiHeadGroupMembership gates) {
     this.gates = gates;
     this.env = gates.env();
     this.ended = env.ticker().read();

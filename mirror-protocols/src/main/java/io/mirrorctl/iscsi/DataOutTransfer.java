@@ -9,7 +9,7 @@ import io.mirrorctl.net.ProtocolViolation;
  * <p>Threading: used by the reader thread, except for {@link #solicit}.
  */
 final class DataOutTransfer {
-  private int tag = Pdu.NO_TAG;
+  private int tag = PduConstants.NO_TAG;
   private int asked;
   private int number;
   private long at;
@@ -60,22 +60,22 @@ final class DataOutTransfer {
    *     this PDU and all later PDUs
    */
   boolean check(PduReader pdu) throws ProtocolViolation {
-    if (over || (at == end && tag != Pdu.NO_TAG)) {
+    if (over || (at == end && tag != PduConstants.NO_TAG)) {
       throw new ProtocolViolation("received data that was not requested");
     }
-    if (pdu.u32(Pdu.TRANSFER_TAG) != tag) {
+    if (pdu.u32(PduConstants.TRANSFER_TAG) != tag) {
       throw new ProtocolViolation("received data with the tag of another sequence");
     }
-    over = pdu.has(Pdu.FINAL);
+    over = pdu.has(PduConstants.FINAL);
     broken |=
-        pdu.u32(Pdu.DATA_NUMBER) != number
-            || Integer.toUnsignedLong(pdu.u32(Pdu.DATA_OFFSET)) != at;
+        pdu.u32(PduConstants.DATA_NUMBER) != number
+            || Integer.toUnsignedLong(pdu.u32(PduConstants.DATA_OFFSET)) != at;
     if (broken) {
       return false;
     }
     number++;
     at += pdu.length();
-    if (at > end || (pdu.has(Pdu.FINAL) && tag != Pdu.NO_TAG && at < end)) {
+    if (at > end || (pdu.has(PduConstants.FINAL) && tag != PduConstants.NO_TAG && at < end)) {
       throw new ProtocolViolation("a data sequence does not have the requested length");
     }
     return true;

@@ -109,30 +109,31 @@ final class InitiatorRequestReader {
    */
   private @Nullable IscsiMessage take() throws IOException {
     int opcode = pdu.opcode();
-    if (opcode == Pdu.DATA_OUT) {
+    if (opcode == PduConstants.DATA_OUT) {
       return dataOut();
     }
-    if (opcode == Pdu.NOP_OUT && pdu.u32(Pdu.TASK_TAG) == Pdu.NO_TAG) {
+    if (opcode == PduConstants.NOP_OUT && pdu.u32(PduConstants.TASK_TAG) == PduConstants.NO_TAG) {
       return pingAnswered();
     }
-    TaskManagement management = opcode == Pdu.MANAGEMENT ? new TaskManagement(pdu, window) : null;
-    if (!pdu.isImmediate() && !window.take(pdu.u32(Pdu.COMMAND_NUMBER))) {
+    TaskManagementRequest management =
+        opcode == PduConstants.MANAGEMENT ? new TaskManagementRequest(pdu, window) : null;
+    if (!pdu.isImmediate() && !window.take(pdu.u32(PduConstants.COMMAND_NUMBER))) {
       boolean _ = pdu.drop();
       return null;
     }
-    if (opcode == Pdu.COMMAND) {
+    if (opcode == PduConstants.COMMAND) {
       return command();
     }
     if (!pdu.isImmediate()) {
       window.ended(); // The response follows soon, so these requests need no limit of their own.
     }
     return switch (opcode) {
-      case Pdu.NOP_OUT -> echo();
-      case Pdu.MANAGEMENT ->
-          agreed.isDiscovery() ? reject(Pdu.PROTOCOL_ERROR) : management(management);
-      case Pdu.TEXT -> text();
-      case Pdu.LOGOUT -> logout();
-      default -> reject(Pdu.NOT_SUPPORTED);
+      case PduConstants.NOP_OUT -> echo();
+      case PduConstants.MANAGEMENT ->
+          agreed.isDiscovery() ? reject(PduConstants.PROTOCOL_ERROR) : management(management);
+      case PduConstants.TEXT -> text();
+      case PduConstants.LOGOUT -> logout();
+      default -> reject(PduConstants.NOT_SUPPORTED);
     };
   }
 
@@ -147,7 +148,7 @@ final class InitiatorRequestReader {
 
   private @Nullable IscsiMessage pingAnswered() throws IOException {
     boolean _ = pdu.drop();
-    releaseIf(lease.answered(pdu.u32(Pdu.TRANSFER_TAG)));
+    releaseIf(lease.answered(pdu.u32(PduConstants.TRANSFER_TAG)));
     return readyTasks.poll();
   }
 
@@ -160,32 +161,44 @@ final class InitiatorRequestReader {
 
   private IscsiMessage echo() throws IOException {
     ByteBuffer data = pdu.data(Math.min(MAX_ECHO_BYTES, texts.segmentToInitiator()));
-    return data == null ? rejection(Pdu.DATA_DIGEST) : new Echo(pdu.u32(Pdu.TASK_TAG), data);
+    return data == null
+        ? rejection(PduConstants.DATA_DIGEST)
+        : new Echo(pdu.u32(PduConstants.TASK_TAG), data);
   }
 
   private IscsiMessage text() throws IOException {
     ByteBuffer data = pdu.data();
     if (data == null) {
-      return rejection(Pdu.DATA_DIGEST);
+      return rejection(PduConstants.DATA_DIGEST);
     }
     try {
       TextRequestHandler.TextAnswer answer =
-          texts.answer(pdu.has(Pdu.FINAL), pdu.has(Pdu.CONTINUE), pdu.u32(Pdu.TRANSFER_TAG), data);
-      return new Text(pdu.u32(Pdu.TASK_TAG), pdu.u64(Pdu.LUN), answer, texts.segmentToInitiator());
+          texts.answer(
+              pdu.has(PduConstants.FINAL),
+              pdu.has(PduConstants.CONTINUE),
+              pdu.u32(PduConstants.TRANSFER_TAG),
+              data);
+      return new Text(
+          pdu.u32(PduConstants.TASK_TAG),
+          pdu.u64(PduConstants.LUN),
+          answer,
+          texts.segmentToInitiator());
     } catch (TextInput.Malformed e) {
-      return rejection(Pdu.PROTOCOL_ERROR);
+      return rejection(PduConstants.PROTOCOL_ERROR);
     }
   }
 
   private IscsiMessage logout() throws IOException {
     boolean _ = pdu.drop();
-    int tag = pdu.u32(Pdu.TASK_TAG);
+    int tag = pdu.u32(PduConstants.TASK_TAG);
     return switch (pdu.flags() & 0x7f) {
       case CLOSE_SESSION -> new Logout(tag, Logout.DONE);
       case CLOSE_CONNECTION ->
           new Logout(
               tag,
-              pdu.u16(Pdu.CONNECTION) == agreed.cid() ? Logout.DONE : Logout.UNKNOWN_CONNECTION);
+              pdu.u16(PduConstants.CONNECTION) == agreed.cid()
+                  ? Logout.DONE
+                  : Logout.UNKNOWN_CONNECTION);
       default -> new Logout(tag, Logout.NO_RECOVERY);
     };
   }
@@ -194,7 +207,7 @@ final class InitiatorRequestReader {
    * Starts a task management function. Affected commands that are still waiting for data are
    * discarded immediately, because they have not been passed on for execution yet.
    */
-  private IscsiMessage management(TaskManagement management) throws IOException {
+  private IscsiMessage management(TaskManagementRequest management) throws IOException {
     boolean _ = pdu.drop();
     boolean found = false;
     for (IscsiTask task : session.tasks().all()) {
@@ -211,18 +224,19 @@ final class InitiatorRequestReader {
 
   private @Nullable IscsiMessage command() throws IOException {
     if (agreed.isDiscovery()) {
-      return refuse(Pdu.PROTOCOL_ERROR);
+      return refuse(PduConstants.PROTOCOL_ERROR);
     }
     if (session.tasks().size() >= MAX_TASKS) {
-      return refuse(Pdu.TOO_MANY_IMMEDIATE);
+      return refuse(PduConstants.TOO_MANY_IMMEDIATE);
     }
     IscsiTask task = session.take(pdu);
     if (task == null) {
-      return refuse(Pdu.TASK_IN_PROGRESS);
+      return refuse(PduConstants.TASK_IN_PROGRESS);
     }
     lease.used();
     int length = pdu.length();
-    boolean follows = task.has(Pdu.WRITES) && !task.has(Pdu.FINAL) && !agreed.initialR2t();
+    boolean follows =
+        task.has(PduConstants.WRITES) && !task.has(PduConstants.FINAL) && !agreed.initialR2t();
     if (length > (agreed.immediateData() ? agreed.firstBurst() : 0)) {
       throw new ProtocolViolation("a command has more immediate data than was negotiated");
     }
@@ -274,7 +288,7 @@ final class InitiatorRequestReader {
   }
 
   private @Nullable IscsiMessage dataOut() throws IOException {
-    IscsiTask task = session.tasks().get(pdu.u32(Pdu.TASK_TAG));
+    IscsiTask task = session.tasks().get(pdu.u32(PduConstants.TASK_TAG));
     if (task == null) { // The task has already ended.
       boolean _ = pdu.drop();
       return null;
@@ -289,7 +303,7 @@ final class InitiatorRequestReader {
       boolean _ = pdu.drop();
       task.lost(DATA_LOST);
     }
-    if (!pdu.has(Pdu.FINAL)) {
+    if (!pdu.has(PduConstants.FINAL)) {
       return null;
     }
     DualClockTimestamp asked = task.askedAt();

@@ -8,7 +8,7 @@ import java.util.concurrent.CountDownLatch;
  * object, which is read, executed and then sent.
  */
 sealed interface IscsiMessage
-    permits IscsiTask, TaskManagement, IscsiMessage.Answer, IscsiMessage.Notice {
+    permits IscsiTask, TaskManagementRequest, IscsiMessage.Answer, IscsiMessage.Notice {
 
   /** A request whose response is known as soon as the request has been read. */
   sealed interface Answer extends IscsiMessage {}

@@ -250,8 +250,8 @@ final class IscsiSession
     writtenBytes.lazySet(writtenBytes.getPlain() + bytes);
   }
 
-  /** Starts a task management function; see {@link TaskManagement#begin}. */
-  void begin(TaskManagement management, boolean foundTask) {
+  /** Starts a task management function; see {@link TaskManagementRequest#begin}. */
+  void begin(TaskManagementRequest management, boolean foundTask) {
     management.begin(nexus, foundTask, tasks);
   }
 
@@ -376,7 +376,7 @@ final class IscsiSession
   public boolean start(IscsiMessage request, Batch batch) {
     return switch (request) {
       case IscsiTask task -> start(task, batch);
-      case TaskManagement _ -> false;
+      case TaskManagementRequest _ -> false;
       case IscsiMessage.Logout logout when logout.endsSession() -> {
         exchange.drain(); // A write may still receive its data, but must no longer start.
         yield false;
@@ -432,7 +432,7 @@ final class IscsiSession
         execute(task);
         task.releaseData();
       }
-      case TaskManagement management -> runUntilInterrupted(() -> management.run(this));
+      case TaskManagementRequest management -> runUntilInterrupted(() -> management.run(this));
       case IscsiMessage.Logout logout when logout.endsSession() -> {
         endWanted = true;
         runUntilInterrupted(this::leave);
@@ -563,7 +563,7 @@ final class IscsiSession
         exchange.cut("logged out", Level.DEBUG);
         yield RequestDispatcher.Ended.REQUEST;
       }
-      case TaskManagement management when management.endsSessions() -> {
+      case TaskManagementRequest management when management.endsSessions() -> {
         lifecycleListener.resetTarget();
         yield RequestDispatcher.Ended.REQUEST;
       }

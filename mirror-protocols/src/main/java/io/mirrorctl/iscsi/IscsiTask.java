@@ -128,16 +128,16 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     this.lease = lease;
     this.ticker = ticker;
     this.arrival = ticker.read();
-    this.tag = pdu.u32(Pdu.TASK_TAG);
-    this.lun = pdu.u64(Pdu.LUN);
+    this.tag = pdu.u32(PduConstants.TASK_TAG);
+    this.lun = pdu.u64(PduConstants.LUN);
     this.cdb = pdu.cdb();
     this.flags = pdu.flags();
     this.immediate = pdu.isImmediate();
-    this.expected = Integer.toUnsignedLong(pdu.u32(Pdu.LENGTH_EXPECTED));
+    this.expected = Integer.toUnsignedLong(pdu.u32(PduConstants.LENGTH_EXPECTED));
     this.command = nexus.take(lun, cdb);
     this.takes = command.takes();
-    boolean bothWays = has(Pdu.WRITES) && has(Pdu.READS);
-    boolean tooMuch = has(Pdu.WRITES) && command.takesExactly() && expected > takes;
+    boolean bothWays = has(PduConstants.WRITES) && has(PduConstants.READS);
+    boolean tooMuch = has(PduConstants.WRITES) && command.takesExactly() && expected > takes;
     if (bothWays || tooMuch) {
       refuse(new Sense(0x5, 0x2400));
     }
@@ -145,7 +145,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   private int wantedNow() {
-    return has(Pdu.WRITES) && command.takes() > 0
+    return has(PduConstants.WRITES) && command.takes() > 0
         ? (int) Math.min(command.piece(), expected - moved)
         : 0;
   }
@@ -395,7 +395,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     }
     boolean hasMore =
         of.status() == ScsiStatus.GOOD
-            && has(command.takes() > 0 ? Pdu.WRITES : Pdu.READS)
+            && has(command.takes() > 0 ? PduConstants.WRITES : PduConstants.READS)
             && moved + command.piece() < expected;
     next = hasMore ? command.rest() : null;
     if (next == null) {
@@ -508,7 +508,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
 
   /** Returns the number of data bytes to send to the initiator now. */
   int returned() {
-    return has(Pdu.READS) ? (int) Math.min(available, expected - moved) : 0;
+    return has(PduConstants.READS) ? (int) Math.min(available, expected - moved) : 0;
   }
 
   /** Returns a range of the data to send to the initiator. */
@@ -524,7 +524,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
    * in bytes. The count is negative if the transfer is shorter than expected.
    */
   long overflow() {
-    if (has(Pdu.WRITES)) {
+    if (has(PduConstants.WRITES)) {
       long taken = moved + received;
       boolean isCutShort = !isGood() && moved + command.piece() < takes && taken < expected;
       return (isCutShort ? taken : takes) - expected;

@@ -82,7 +82,7 @@ final class Login {
    * @param offer the offer of the requested target; empty for a discovery session
    */
   private record Peer(
-      InitiatorPort initiator, Optional<Offer> offer, Authentication authentication) {}
+      InitiatorPort initiator, Optional<Offer> offer, ChapAuthenticator authentication) {}
 
   Login(IscsiTargetLookup targets, RandomGenerator random) {
     this.targets = targets;
@@ -199,7 +199,7 @@ final class Login {
     }
     if (type.equals("Discovery")) {
       List<Chap> chaps = offers.stream().flatMap(one -> one.chap().stream()).distinct().toList();
-      return new Peer(port, Optional.empty(), new Authentication(chaps, false, random));
+      return new Peer(port, Optional.empty(), new ChapAuthenticator(chaps, false, random));
     }
     if (!type.equals("Normal")) {
       throw new LoginRefusal(SESSION_TYPE_NOT_SUPPORTED, "no such session type");
@@ -216,7 +216,7 @@ final class Login {
         found.orElseThrow(() ->
             new LoginRefusal(NOT_FOUND, "no target of that name is offered to this initiator"));
     List<Chap> chap = offer.chap().stream().toList();
-    return new Peer(port, Optional.of(offer), new Authentication(chap, !chap.isEmpty(), random));
+    return new Peer(port, Optional.of(offer), new ChapAuthenticator(chap, !chap.isEmpty(), random));
   }
 
   private static String required(Map<String, String> keys, String key) throws LoginRefusal {

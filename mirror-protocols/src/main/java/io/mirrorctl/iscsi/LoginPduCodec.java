@@ -35,13 +35,13 @@ final class LoginPduCodec {
 
   /** Reads the rest of the request whose header has been read. */
   LoginRequest request(PduReader pdu) throws IOException {
-    if (pdu.opcode() != Pdu.LOGIN) {
+    if (pdu.opcode() != PduConstants.LOGIN) {
       throw new ProtocolViolation(
           "expected a login request, received opcode 0x%02x".formatted(pdu.opcode()));
     }
-    tag = pdu.u32(Pdu.TASK_TAG);
-    isid = pdu.u64(Pdu.LUN) >>> 16;
-    command = pdu.u32(Pdu.COMMAND_NUMBER);
+    tag = pdu.u32(PduConstants.TASK_TAG);
+    isid = pdu.u64(PduConstants.LUN) >>> 16;
+    command = pdu.u32(PduConstants.COMMAND_NUMBER);
     return new LoginRequest(
         pdu.flags(), pdu.u8(VERSION_MIN), isid, pdu.u16(SESSION), pdu.u16(CONNECTION), pdu.data());
   }
@@ -64,17 +64,18 @@ final class LoginPduCodec {
   void send(LoginAnswer answer, int session) throws IOException {
     ByteBuffer text = answer.text();
     int length = text.remaining();
-    ByteBuffer all = ByteBuffer.allocate(Pdu.HEADER_BYTES + length + Pdu.padding(length));
-    all.put(0, (byte) Pdu.LOGIN_RESPONSE)
-        .put(Pdu.FLAGS, (byte) answer.flags())
-        .putInt(Pdu.EXTRA_WORDS, length)
-        .putLong(Pdu.LUN, isid << 16 | session)
-        .putInt(Pdu.TASK_TAG, tag)
-        .putInt(Pdu.STATUS_NUMBER, status++)
-        .putInt(Pdu.EXPECTED_COMMAND, command)
-        .putInt(Pdu.HIGHEST_COMMAND, command + CommandWindow.SIZE - 1)
+    ByteBuffer all =
+        ByteBuffer.allocate(PduConstants.HEADER_BYTES + length + PduConstants.padding(length));
+    all.put(0, (byte) PduConstants.LOGIN_RESPONSE)
+        .put(PduConstants.FLAGS, (byte) answer.flags())
+        .putInt(PduConstants.EXTRA_WORDS, length)
+        .putLong(PduConstants.LUN, isid << 16 | session)
+        .putInt(PduConstants.TASK_TAG, tag)
+        .putInt(PduConstants.STATUS_NUMBER, status++)
+        .putInt(PduConstants.EXPECTED_COMMAND, command)
+        .putInt(PduConstants.HIGHEST_COMMAND, command + CommandWindow.SIZE - 1)
         .putShort(STATUS, (short) answer.status().code())
-        .put(Pdu.HEADER_BYTES, text, text.position(), length);
+        .put(PduConstants.HEADER_BYTES, text, text.position(), length);
     transport.write(all);
   }
 }

@@ -1,7 +1,7 @@
 package io.mirrorctl.iscsi;
 
 import io.mirrorctl.core.block.AlignedBuffers;
-import io.mirrorctl.iscsi.Pdu.Digest;
+import io.mirrorctl.iscsi.PduConstants.Digest;
 import io.mirrorctl.net.BlockingByteStream;
 import io.mirrorctl.net.GatheringWriteBuffer;
 import io.mirrorctl.net.OutgoingMessageQueue;
@@ -26,7 +26,7 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
   private static final int MAX_OVERHEAD_BYTES = 512;
 
   private static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
-  private static final byte[] ZEROES = new byte[Pdu.HEADER_BYTES];
+  private static final byte[] ZEROES = new byte[PduConstants.HEADER_BYTES];
 
   private final LoginParameters agreed;
   private final CommandWindow window;
@@ -127,62 +127,67 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
       case IscsiMessage.Part part -> data(part.task(), false);
       case IscsiMessage.Ping _ when dataArrives.getAsBoolean() -> lease.deferPing();
       case IscsiMessage.Ping ping -> {
-        int at = begin(Pdu.NOP_IN, Pdu.FINAL, Pdu.NO_TAG, false);
-        staging.putLong(at + Pdu.LUN, ping.lun()).putInt(at + Pdu.TRANSFER_TAG, lease.sending());
+        int at = begin(PduConstants.NOP_IN, PduConstants.FINAL, PduConstants.NO_TAG, false);
+        staging
+            .putLong(at + PduConstants.LUN, ping.lun())
+            .putInt(at + PduConstants.TRANSFER_TAG, lease.sending());
         end(at, NO_DATA);
       }
       case IscsiMessage.Echo echo -> {
-        int at = begin(Pdu.NOP_IN, Pdu.FINAL, echo.tag(), true);
-        staging.putInt(at + Pdu.TRANSFER_TAG, Pdu.NO_TAG);
+        int at = begin(PduConstants.NOP_IN, PduConstants.FINAL, echo.tag(), true);
+        staging.putInt(at + PduConstants.TRANSFER_TAG, PduConstants.NO_TAG);
         end(at, echo.data());
       }
-      case TaskManagement management -> {
-        int at = begin(Pdu.MANAGEMENT_RESPONSE, Pdu.FINAL, management.tag(), true);
-        staging.put(at + Pdu.ANSWER, (byte) management.response());
+      case TaskManagementRequest management -> {
+        int at =
+            begin(PduConstants.MANAGEMENT_RESPONSE, PduConstants.FINAL, management.tag(), true);
+        staging.put(at + PduConstants.ANSWER, (byte) management.response());
         end(at, NO_DATA);
       }
       case IscsiMessage.Text text -> text(text);
       case IscsiMessage.Logout logout -> {
-        int at = begin(Pdu.LOGOUT_RESPONSE, Pdu.FINAL, logout.tag(), true);
-        staging.put(at + Pdu.ANSWER, (byte) logout.response());
-        staging.putShort(at + Pdu.TIME2WAIT, (short) agreed.time2Wait());
+        int at = begin(PduConstants.LOGOUT_RESPONSE, PduConstants.FINAL, logout.tag(), true);
+        staging.put(at + PduConstants.ANSWER, (byte) logout.response());
+        staging.putShort(at + PduConstants.TIME2WAIT, (short) agreed.time2Wait());
         end(at, NO_DATA);
       }
       case IscsiMessage.Rejection rejection -> reject(rejection.reason(), rejection.header());
-      case IscsiMessage.Damage damage -> reject(Pdu.DATA_DIGEST, damage.header());
+      case IscsiMessage.Damage damage -> reject(PduConstants.DATA_DIGEST, damage.header());
       case IscsiMessage.Event event -> {
-        int at = begin(Pdu.ASYNC, Pdu.FINAL, Pdu.NO_TAG, true);
-        staging.put(at + Pdu.EVENT, (byte) event.code());
-        staging.putShort(at + Pdu.TIME2WAIT, (short) agreed.time2Wait());
+        int at = begin(PduConstants.ASYNC, PduConstants.FINAL, PduConstants.NO_TAG, true);
+        staging.put(at + PduConstants.EVENT, (byte) event.code());
+        staging.putShort(at + PduConstants.TIME2WAIT, (short) agreed.time2Wait());
         end(at, NO_DATA);
       }
     }
   }
 
   private void reject(int reason, ByteBuffer header) {
-    int at = begin(Pdu.REJECT, Pdu.FINAL, Pdu.NO_TAG, true);
-    staging.put(at + Pdu.ANSWER, (byte) reason);
+    int at = begin(PduConstants.REJECT, PduConstants.FINAL, PduConstants.NO_TAG, true);
+    staging.put(at + PduConstants.ANSWER, (byte) reason);
     end(at, header);
   }
 
   private void ready(IscsiMessage.Ready ready) {
-    int at = begin(Pdu.READY, Pdu.FINAL, ready.task().tag(), false);
+    int at = begin(PduConstants.READY, PduConstants.FINAL, ready.task().tag(), false);
     staging
-        .putLong(at + Pdu.LUN, ready.task().lun())
-        .putInt(at + Pdu.TRANSFER_TAG, ready.number())
-        .putInt(at + Pdu.DATA_NUMBER, ready.number())
-        .putInt(at + Pdu.DATA_OFFSET, (int) ready.offset())
-        .putInt(at + Pdu.LENGTH_WANTED, ready.length());
+        .putLong(at + PduConstants.LUN, ready.task().lun())
+        .putInt(at + PduConstants.TRANSFER_TAG, ready.number())
+        .putInt(at + PduConstants.DATA_NUMBER, ready.number())
+        .putInt(at + PduConstants.DATA_OFFSET, (int) ready.offset())
+        .putInt(at + PduConstants.LENGTH_WANTED, ready.length());
     end(at, NO_DATA);
   }
 
   private void text(IscsiMessage.Text text) {
     TextRequestHandler.TextAnswer answer = text.answer();
-    int flags = (answer.isFinal() ? Pdu.FINAL : 0) | (answer.continues() ? Pdu.CONTINUE : 0);
-    int at = begin(Pdu.TEXT_RESPONSE, flags, text.tag(), true);
-    staging.putInt(at + Pdu.TRANSFER_TAG, answer.tag());
-    if (answer.tag() != Pdu.NO_TAG) {
-      staging.putLong(at + Pdu.LUN, text.lun());
+    int flags =
+        (answer.isFinal() ? PduConstants.FINAL : 0)
+            | (answer.continues() ? PduConstants.CONTINUE : 0);
+    int at = begin(PduConstants.TEXT_RESPONSE, flags, text.tag(), true);
+    staging.putInt(at + PduConstants.TRANSFER_TAG, answer.tag());
+    if (answer.tag() != PduConstants.NO_TAG) {
+      staging.putLong(at + PduConstants.LUN, text.lun());
     }
     end(at, answer.text());
     segment = text.segmentToInitiator();
@@ -228,13 +233,18 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
   private void segment(IscsiTask task, int length, boolean endsBurst) {
     boolean last = ends && sentBytes + length == task.returned();
     boolean withStatus = last && task.isGood();
-    int at = begin(Pdu.DATA_IN, last || endsBurst ? Pdu.FINAL : 0, task.tag(), withStatus);
+    int at =
+        begin(
+            PduConstants.DATA_IN,
+            last || endsBurst ? PduConstants.FINAL : 0,
+            task.tag(),
+            withStatus);
     staging
-        .putInt(at + Pdu.TRANSFER_TAG, Pdu.NO_TAG)
-        .putInt(at + Pdu.DATA_NUMBER, task.countDataMessage())
-        .putInt(at + Pdu.DATA_OFFSET, (int) (task.moved() + sentBytes));
+        .putInt(at + PduConstants.TRANSFER_TAG, PduConstants.NO_TAG)
+        .putInt(at + PduConstants.DATA_NUMBER, task.countDataMessage())
+        .putInt(at + PduConstants.DATA_OFFSET, (int) (task.moved() + sentBytes));
     if (withStatus) {
-      staging.put(at + Pdu.FLAGS, (byte) (Pdu.FINAL | Pdu.WITH_STATUS));
+      staging.put(at + PduConstants.FLAGS, (byte) (PduConstants.FINAL | PduConstants.WITH_STATUS));
       residual(at, task);
     }
     end(at, task.returned(sentBytes, length));
@@ -242,10 +252,10 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
 
   private void response(IscsiTask task) {
     ScsiResult result = task.result();
-    int at = begin(Pdu.RESPONSE, Pdu.FINAL, task.tag(), true);
+    int at = begin(PduConstants.RESPONSE, PduConstants.FINAL, task.tag(), true);
     staging
-        .put(at + Pdu.STATUS, (byte) result.status().code())
-        .putInt(at + Pdu.EXPECTED_DATA, task.messages());
+        .put(at + PduConstants.STATUS, (byte) result.status().code())
+        .putInt(at + PduConstants.EXPECTED_DATA, task.messages());
     residual(at, task);
     ByteBuffer sense = result.sense();
     if (sense == null) {
@@ -259,10 +269,10 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
   private void residual(int at, IscsiTask task) {
     long over = task.overflow();
     if (over != 0) {
-      int flag = over > 0 ? Pdu.OVERFLOW : Pdu.UNDERFLOW;
+      int flag = over > 0 ? PduConstants.OVERFLOW : PduConstants.UNDERFLOW;
       staging
-          .put(at + Pdu.FLAGS, (byte) (staging.get(at + Pdu.FLAGS) | flag))
-          .putInt(at + Pdu.RESIDUAL, (int) Math.min(Math.abs(over), 0xffffffffL));
+          .put(at + PduConstants.FLAGS, (byte) (staging.get(at + PduConstants.FLAGS) | flag))
+          .putInt(at + PduConstants.RESIDUAL, (int) Math.min(Math.abs(over), 0xffffffffL));
     }
   }
 
@@ -272,20 +282,20 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
     staging.put(ZEROES);
     staging
         .put(at, (byte) opcode)
-        .put(at + Pdu.FLAGS, (byte) flags)
-        .putInt(at + Pdu.TASK_TAG, tag)
-        .putInt(at + Pdu.STATUS_NUMBER, hasStatus ? status++ : status)
-        .putInt(at + Pdu.EXPECTED_COMMAND, window.expected())
-        .putInt(at + Pdu.HIGHEST_COMMAND, window.highest());
+        .put(at + PduConstants.FLAGS, (byte) flags)
+        .putInt(at + PduConstants.TASK_TAG, tag)
+        .putInt(at + PduConstants.STATUS_NUMBER, hasStatus ? status++ : status)
+        .putInt(at + PduConstants.EXPECTED_COMMAND, window.expected())
+        .putInt(at + PduConstants.HIGHEST_COMMAND, window.highest());
     return at;
   }
 
   /** Completes a PDU with its data, which must remain unchanged until it has been sent. */
   private void end(int at, ByteBuffer data) {
     int length = data.remaining();
-    staging.putInt(at + Pdu.EXTRA_WORDS, length);
+    staging.putInt(at + PduConstants.EXTRA_WORDS, length);
     if (agreed.headerDigest()) {
-      staging.putInt(digest.add(staging.slice(at, Pdu.HEADER_BYTES)).end());
+      staging.putInt(digest.add(staging.slice(at, PduConstants.HEADER_BYTES)).end());
     }
     if (length == 0) {
       return;
@@ -294,7 +304,7 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
       digest.add(data);
     }
     out.addData(data);
-    int padding = Pdu.padding(length);
+    int padding = PduConstants.padding(length);
     if (padding > 0) {
       staging.put(ZEROES, 0, padding);
     }

@@ -1,6 +1,6 @@
 package io.mirrorctl.iscsi;
 
-import io.mirrorctl.iscsi.Pdu.Digest;
+import io.mirrorctl.iscsi.PduConstants.Digest;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.MessageTransferTimeout;
 import io.mirrorctl.net.ProtocolViolation;
@@ -21,7 +21,7 @@ final class PduReader {
 
   private final ConnectionInputBuffer input;
   private final MessageTransferTimeout patience;
-  private final ByteBuffer header = ByteBuffer.allocate(Pdu.HEADER_BYTES);
+  private final ByteBuffer header = ByteBuffer.allocate(PduConstants.HEADER_BYTES);
   private final Digest digest = new Digest();
 
   private boolean headerDigest;
@@ -62,12 +62,12 @@ final class PduReader {
    * @throws ProtocolViolation if the header is invalid
    */
   boolean next() throws IOException {
-    if (input.buffered() < Pdu.HEADER_BYTES) {
+    if (input.buffered() < PduConstants.HEADER_BYTES) {
       if (!input.await(1)) {
         return false;
       }
       patience.begin(0);
-      input.require(Pdu.HEADER_BYTES);
+      input.require(PduConstants.HEADER_BYTES);
     }
     takeHeader();
     patience.end();
@@ -76,13 +76,16 @@ final class PduReader {
 
   /** Reads the next header if the whole PDU has arrived. */
   boolean tryNext() throws IOException {
-    if (!input.has(Pdu.HEADER_BYTES)) {
+    if (!input.has(PduConstants.HEADER_BYTES)) {
       return false;
     }
     ByteBuffer bytes = input.bytes();
     int at = bytes.position();
-    int data = bytes.getInt(at + Pdu.EXTRA_WORDS) & 0xffffff;
-    int whole = Pdu.HEADER_BYTES + extraBytes(bytes.get(at + Pdu.EXTRA_WORDS)) + wireBytes(data);
+    int data = bytes.getInt(at + PduConstants.EXTRA_WORDS) & 0xffffff;
+    int whole =
+        PduConstants.HEADER_BYTES
+            + extraBytes(bytes.get(at + PduConstants.EXTRA_WORDS))
+            + wireBytes(data);
     if (headerDigest) {
       whole += Digest.BYTES;
     }
@@ -102,13 +105,13 @@ final class PduReader {
    * digest.
    */
   private int wireBytes(int data) {
-    return data == 0 ? 0 : data + Pdu.padding(data) + (dataDigest ? Digest.BYTES : 0);
+    return data == 0 ? 0 : data + PduConstants.padding(data) + (dataDigest ? Digest.BYTES : 0);
   }
 
   private void takeHeader() throws IOException {
     input.bytes().get(header.array());
-    length = header.getInt(Pdu.EXTRA_WORDS) & 0xffffff;
-    int more = extraBytes(header.get(Pdu.EXTRA_WORDS));
+    length = header.getInt(PduConstants.EXTRA_WORDS) & 0xffffff;
+    int more = extraBytes(header.get(PduConstants.EXTRA_WORDS));
     if (more > 0) {
       input.require(more);
       extra = new byte[more];
@@ -130,15 +133,15 @@ final class PduReader {
   }
 
   int opcode() {
-    return header.get(0) & Pdu.OPCODE_MASK;
+    return header.get(0) & PduConstants.OPCODE_MASK;
   }
 
   boolean isImmediate() {
-    return (header.get(0) & Pdu.IMMEDIATE) != 0;
+    return (header.get(0) & PduConstants.IMMEDIATE) != 0;
   }
 
   int flags() {
-    return Byte.toUnsignedInt(header.get(Pdu.FLAGS));
+    return Byte.toUnsignedInt(header.get(PduConstants.FLAGS));
   }
 
   boolean has(int flag) {
@@ -168,7 +171,7 @@ final class PduReader {
 
   /** Returns the CDB of a command, including any extension from an additional header segment. */
   byte[] cdb() {
-    byte[] cdb = Arrays.copyOfRange(header.array(), Pdu.CDB, Pdu.HEADER_BYTES);
+    byte[] cdb = Arrays.copyOfRange(header.array(), PduConstants.CDB, PduConstants.HEADER_BYTES);
     if (extra.length < 4 || extra[2] != LONG_CDB) {
       return cdb;
     }
@@ -226,7 +229,7 @@ final class PduReader {
       digest.add(into.duplicate().position(begin));
     }
     into.limit(limit);
-    skip(length - fits + Pdu.padding(length));
+    skip(length - fits + PduConstants.padding(length));
     boolean intact = true;
     if (dataDigest) {
       input.require(Digest.BYTES);

@@ -23,7 +23,7 @@ final class TextRequestHandler {
   private final InetSocketAddress reached;
 
   private int segmentToInitiator;
-  private int tag = Pdu.NO_TAG;
+  private int tag = PduConstants.NO_TAG;
   private TextInput input = new TextInput();
   private TextOutput output = new TextOutput();
 
@@ -65,14 +65,14 @@ final class TextRequestHandler {
    */
   TextAnswer answer(boolean isFinal, boolean continues, int tag, ByteBuffer text)
       throws TextInput.Malformed {
-    if (tag == Pdu.NO_TAG) { // This starts a new exchange and discards any previous one.
+    if (tag == PduConstants.NO_TAG) { // This starts a new exchange and discards any previous one.
       input = new TextInput();
       output = new TextOutput();
     } else if (tag != this.tag) {
       throw new TextInput.Malformed(
           "no text exchange is in progress with target transfer tag " + tag);
     }
-    this.tag = Pdu.NO_TAG;
+    this.tag = PduConstants.NO_TAG;
     if (output.isEmpty()) {
       Optional<Map<String, String>> keys = input.add(text, continues);
       for (var pair : keys.orElse(Map.of()).entrySet()) {

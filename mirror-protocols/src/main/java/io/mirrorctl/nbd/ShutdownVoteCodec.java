@@ -1,6 +1,6 @@
 package io.mirrorctl.nbd;
 
-import io.mirrorctl.core.block.ShutdownListener.Vote;
+import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import java.nio.ByteBuffer;
 import java.util.List;
 

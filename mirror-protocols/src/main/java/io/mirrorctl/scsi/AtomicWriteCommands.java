@@ -1,7 +1,7 @@
 package io.mirrorctl.scsi;
 
 import static io.mirrorctl.scsi.CommandAccessType.WRITE;
-import static io.mirrorctl.scsi.Opcode.Amount.exactly;
+import static io.mirrorctl.scsi.ScsiCommandDefinition.Amount.exactly;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ClientLivenessLease;
@@ -25,9 +25,9 @@ import java.util.List;
  * of failures.
  */
 final class AtomicWriteCommands {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "COMPARE AND WRITE",
                   "89 18 ffffffffffffffff 000000 ff 1f 00",
                   WRITE,
@@ -35,14 +35,14 @@ final class AtomicWriteCommands {
               .at(CdbLayout.SIXTEEN_BYTE)
               .taking(exactly(AtomicWriteCommands::comparedAndWritten))
               .once(),
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "ORWRITE(16)",
                   "8b 18 ffffffffffffffff ffffffff 1f 00",
                   WRITE,
                   AtomicWriteCommands::orWrite)
               .at(CdbLayout.SIXTEEN)
               .taking(AtomicWriteCommands::written),
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "WRITE ATOMIC(16)",
                   "9c 18 ffffffffffffffff 0000 ffff 1f 00",
                   WRITE,

@@ -10,20 +10,21 @@ import java.util.List;
 
 /** The SYNCHRONIZE CACHE and PRE-FETCH commands. */
 final class CacheCommands {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "SYNCHRONIZE CACHE(10)", "35 06 ffffffff 1f ffff 00", FLUSH, CacheCommands::flush)
               .at(CdbLayout.TEN),
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "SYNCHRONIZE CACHE(16)",
                   "91 06 ffffffffffffffff ffffffff 1f 00",
                   FLUSH,
                   CacheCommands::flush)
               .at(CdbLayout.SIXTEEN),
-          Opcode.of("PRE-FETCH(10)", "34 02 ffffffff 1f ffff 00", READ, CacheCommands::fetch)
+          ScsiCommandDefinition.of(
+                  "PRE-FETCH(10)", "34 02 ffffffff 1f ffff 00", READ, CacheCommands::fetch)
               .at(CdbLayout.TEN),
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "PRE-FETCH(16)",
                   "90 02 ffffffffffffffff ffffffff 1f 00",
                   READ,

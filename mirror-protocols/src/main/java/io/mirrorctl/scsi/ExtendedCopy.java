@@ -26,9 +26,9 @@ import java.util.List;
  * accessible.
  */
 final class ExtendedCopy {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "EXTENDED COPY(LID1)",
                   "83/00 0000000000000000 ffffffff 00 00",
                   COPY,
@@ -36,13 +36,13 @@ final class ExtendedCopy {
               .taking(ExtendedCopy::listLength)
               .once()
               .atMaster(),
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "RECEIVE COPY STATUS(LID1)",
                   "84/00 ff 00000000000000 ffffffff 00 00",
                   NONE,
                   ExtendedCopy::status)
               .atMaster(),
-          Opcode.of(
+          ScsiCommandDefinition.of(
               "RECEIVE COPY OPERATING PARAMETERS",
               "84/03 ff 00000000000000 ffffffff 00 00",
               NONE,

@@ -11,10 +11,10 @@ import java.util.UUID;
  * <p>Threading: safe to call from any thread.
  */
 public final class ForwardedInitiatorSession implements Closeable {
-  private final TargetNexus nexus;
+  private final DefaultNexus nexus;
   private volatile boolean closed;
 
-  ForwardedInitiatorSession(TargetNexus nexus) {
+  ForwardedInitiatorSession(DefaultNexus nexus) {
     this.nexus = nexus;
   }
 

@@ -5,7 +5,7 @@ import static io.mirrorctl.scsi.CommandAccessType.MEDIUM;
 import static java.nio.charset.StandardCharsets.US_ASCII;
 
 import io.mirrorctl.scsi.protocol.CheckCondition;
-import io.mirrorctl.scsi.protocol.Lun;
+import io.mirrorctl.scsi.protocol.LunNumberCodec;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
@@ -15,26 +15,28 @@ import java.util.Set;
 
 /** The commands that report a unit's identity, state and capacity, and the list of units. */
 final class InquiryAndCapacityCommands {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          Opcode.of("TEST UNIT READY", "00 00000000 00", MEDIUM, task -> ScsiResult.GOOD),
-          Opcode.of(
+          ScsiCommandDefinition.of(
+              "TEST UNIT READY", "00 00000000 00", MEDIUM, task -> ScsiResult.GOOD),
+          ScsiCommandDefinition.of(
               "REQUEST SENSE",
               "03 01 0000 ff 00",
               IDENTITY,
               InquiryAndCapacityCommands::requestSense),
-          Opcode.of("INQUIRY", "12 01 ff ffff 00", IDENTITY, InquiryAndCapacityCommands::inquiry),
-          Opcode.of(
+          ScsiCommandDefinition.of(
+              "INQUIRY", "12 01 ff ffff 00", IDENTITY, InquiryAndCapacityCommands::inquiry),
+          ScsiCommandDefinition.of(
               "READ CAPACITY(10)",
               "25 00 ffffffff 0000 01 00",
               MEDIUM,
               InquiryAndCapacityCommands::capacity10),
-          Opcode.of(
+          ScsiCommandDefinition.of(
               "READ CAPACITY(16)",
               "9e/10 ffffffffffffffff ffffffff 01 00",
               MEDIUM,
               InquiryAndCapacityCommands::capacity16),
-          Opcode.of(
+          ScsiCommandDefinition.of(
               "REPORT LUNS",
               "a0 00 ff 000000 ffffffff 00 00",
               IDENTITY,
@@ -137,7 +139,7 @@ final class InquiryAndCapacityCommands {
         select == WELL_KNOWN_ONLY ? Set.of() : task.nexus().target().units().keySet();
     ByteBuffer data = ByteBuffer.allocate(8 + 8 * luns.size());
     data.putInt(8 * luns.size()).putInt(0);
-    luns.forEach(lun -> data.putLong(Lun.encode(lun)));
+    luns.forEach(lun -> data.putLong(LunNumberCodec.encode(lun)));
     return ScsiResult.of(data.flip(), task.cdb().u32(6));
   }
 }

@@ -17,7 +17,7 @@ import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.NexusSession;
 import io.mirrorctl.scsi.state.Registrant;
-import io.mirrorctl.scsi.state.SessionReservations;
+import io.mirrorctl.scsi.state.VolatileLunState;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -163,7 +163,7 @@ public final class LogicalUnit {
    * head, this head still has to abort the commands of the given nexus. This head does not abort
    * forwarded commands, because the head that forwarded them does so.
    */
-  private static boolean isResetElsewhere(LunRecord.Change change, TargetNexus nexus) {
+  private static boolean isResetElsewhere(LunRecord.Change change, DefaultNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET
         && !nexus.isGuest()
         && change.by().filter(by -> by.head() != nexus.session().head()).isPresent();
@@ -297,7 +297,7 @@ public final class LogicalUnit {
    * @param by the nexus that requested the reset; it receives no responses to its own aborted
    *     commands
    */
-  Nexus.PendingAbort reset(TargetNexus by) {
+  Nexus.PendingAbort reset(DefaultNexus by) {
     var ending = new ArrayList<TaskSet>();
     for (LunNexusState one : nexuses) {
       boolean own = one.nexus().equals(by);
@@ -312,7 +312,7 @@ public final class LogicalUnit {
     };
   }
 
-  private void clearStateAfterReset(TargetNexus by) throws InterruptedException, TimeoutException {
+  private void clearStateAfterReset(DefaultNexus by) throws InterruptedException, TimeoutException {
     try {
       LunRecord _ =
           state.change(
@@ -324,10 +324,10 @@ public final class LogicalUnit {
   }
 
   private static LunRecord afterReset(LunRecord record) {
-    SessionReservations holds = record.holds();
+    VolatileLunState holds = record.holds();
     return record
         .with(record.savedModes(), record.savedModes())
-        .with(new SessionReservations(Optional.empty(), ImmutableSet.of(), holds.ejected()));
+        .with(new VolatileLunState(Optional.empty(), ImmutableSet.of(), holds.ejected()));
   }
 
   @Override

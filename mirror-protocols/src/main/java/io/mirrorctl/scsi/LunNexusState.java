@@ -29,7 +29,7 @@ final class LunNexusState {
   private static final System.Logger LOG = System.getLogger(LunNexusState.class.getName());
 
   private final LogicalUnit unit;
-  private final TargetNexus nexus;
+  private final DefaultNexus nexus;
   private final UnitAttentions attentions = new UnitAttentions();
   private final ExtendedCopyResults copies = new ExtendedCopyResults();
   private final AtomicReference<TaskSet> tasks = new AtomicReference<>(new TaskSet());
@@ -42,13 +42,14 @@ final class LunNexusState {
    */
   private volatile long known;
 
-  LunNexusState(LogicalUnit unit, TargetNexus nexus) {
+  LunNexusState(LogicalUnit unit, DefaultNexus nexus) {
     this.unit = unit;
     this.nexus = nexus;
     attentions.add(UnitAttentions.NEW_SESSION);
     known =
         unit.losses()
-            .reportedTo(nexus.session().registrant(), nexus.kind() == TargetNexus.Kind.KNOWN_GUEST);
+            .reportedTo(
+                nexus.session().registrant(), nexus.kind() == DefaultNexus.Kind.KNOWN_GUEST);
     lost = new LostWriteReporter(unit.device(), known);
     unit.joined(this);
   }
@@ -57,7 +58,7 @@ final class LunNexusState {
     return unit;
   }
 
-  TargetNexus nexus() {
+  DefaultNexus nexus() {
     return nexus;
   }
 

@@ -19,18 +19,20 @@ import java.util.List;
  * block descriptor with the unit's size, and mode pages.
  */
 final class ModeSenseSelectCommands {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          Opcode.of("MODE SELECT(6)", "15 11 0000 ff 00", WRITE_SETTINGS, task -> select(task, 4))
+          ScsiCommandDefinition.of(
+                  "MODE SELECT(6)", "15 11 0000 ff 00", WRITE_SETTINGS, task -> select(task, 4))
               .taking(task -> task.cdb().u8(4)),
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "MODE SELECT(10)",
                   "55 11 0000000000 ffff 00",
                   WRITE_SETTINGS,
                   task -> select(task, 8))
               .taking(task -> task.cdb().u16(7)),
-          Opcode.of("MODE SENSE(6)", "1a 08 ff ff ff 00", READ_SETTINGS, task -> sense(task, 4)),
-          Opcode.of(
+          ScsiCommandDefinition.of(
+              "MODE SENSE(6)", "1a 08 ff ff ff 00", READ_SETTINGS, task -> sense(task, 4)),
+          ScsiCommandDefinition.of(
               "MODE SENSE(10)",
               "5a 18 ff ff 000000 ffff 00",
               READ_SETTINGS,

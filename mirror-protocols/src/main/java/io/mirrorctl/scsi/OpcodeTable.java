@@ -16,7 +16,7 @@ final class OpcodeTable {
   static final Sense INVALID_OPCODE = new Sense(0x5, 0x2000);
 
   /** All entries, sorted by operation code and service action. */
-  static final List<Opcode> ALL =
+  static final List<ScsiCommandDefinition> ALL =
       Stream.of(
               AtomicWriteCommands.COMMANDS,
               ReadWriteCommands.COMMANDS,
@@ -27,7 +27,7 @@ final class OpcodeTable {
               ModeSenseSelectCommands.COMMANDS,
               ProvisioningCommands.COMMANDS,
               RemovableMediumCommands.COMMANDS,
-              ReserveInCommands.COMMANDS,
+              PersistentReserveInCommands.COMMANDS,
               PersistentReserveOutCommands.COMMANDS,
               SanitizeCommands.COMMANDS,
               SupportedOpcodes.COMMANDS,
@@ -35,12 +35,14 @@ final class OpcodeTable {
               VerifyCommands.COMMANDS,
               WriteSame.COMMANDS)
           .flatMap(List::stream)
-          .sorted(Comparator.comparingInt(Opcode::code).thenComparingInt(Opcode::action))
+          .sorted(
+              Comparator.comparingInt(ScsiCommandDefinition::code)
+                  .thenComparingInt(ScsiCommandDefinition::action))
           .toList();
 
   /** The entry for commands that are not in the table. */
-  static final Opcode UNKNOWN =
-      Opcode.of(
+  static final ScsiCommandDefinition UNKNOWN =
+      ScsiCommandDefinition.of(
           "unknown command",
           "ff",
           CommandAccessType.NONE,
@@ -49,15 +51,16 @@ final class OpcodeTable {
           });
 
   private static final int ACTIONS = 32;
-  private static final @Nullable Opcode[][] BY_CODE = new Opcode[256][];
+  private static final @Nullable ScsiCommandDefinition[][] BY_CODE =
+      new ScsiCommandDefinition[256][];
 
   static {
-    for (Opcode row : ALL) {
+    for (ScsiCommandDefinition row : ALL) {
       int actions = row.hasAction() ? ACTIONS : 1;
       if (BY_CODE[row.code()] == null) {
-        BY_CODE[row.code()] = new Opcode[actions];
+        BY_CODE[row.code()] = new ScsiCommandDefinition[actions];
       }
-      Opcode[] rows = BY_CODE[row.code()];
+      ScsiCommandDefinition[] rows = BY_CODE[row.code()];
       Invariant.check(
           rows.length == actions && rows[row.action()] == null, "%s is in the table twice", row);
       rows[row.action()] = row;
@@ -71,8 +74,8 @@ final class OpcodeTable {
    *
    * @param unit the unit that is to execute the command, or null if there is no unit
    */
-  static Opcode of(Cdb cdb, @Nullable LogicalUnit unit) throws CheckCondition {
-    Opcode row = row(cdb.opcode(), cdb.serviceAction());
+  static ScsiCommandDefinition of(Cdb cdb, @Nullable LogicalUnit unit) throws CheckCondition {
+    ScsiCommandDefinition row = row(cdb.opcode(), cdb.serviceAction());
     if (unit == null && (row == null || row.access() != IDENTITY)) {
       throw new CheckCondition(Sense.NO_UNIT);
     }
@@ -84,8 +87,8 @@ final class OpcodeTable {
   }
 
   /** Returns the table entry for a command, or null if the unit does not support the command. */
-  static @Nullable Opcode find(int opcode, int action, LogicalUnit unit) {
-    Opcode row = row(opcode, action);
+  static @Nullable ScsiCommandDefinition find(int opcode, int action, LogicalUnit unit) {
+    ScsiCommandDefinition row = row(opcode, action);
     return row != null && row.isSupportedBy(unit) ? row : null;
   }
 
@@ -95,8 +98,8 @@ final class OpcodeTable {
         .anyMatch(row -> row.code() == opcode && row.hasAction() && row.isSupportedBy(unit));
   }
 
-  private static @Nullable Opcode row(int opcode, int action) {
-    Opcode[] actions = BY_CODE[opcode];
+  private static @Nullable ScsiCommandDefinition row(int opcode, int action) {
+    ScsiCommandDefinition[] actions = BY_CODE[opcode];
     if (actions == null || actions.length == 1) {
       return actions == null ? null : actions[0];
     }

@@ -8,9 +8,9 @@ import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.PersistentReserveOutRequest;
+import io.mirrorctl.scsi.state.PersistentReserveOutRequest.Action;
 import io.mirrorctl.scsi.state.Registrant;
-import io.mirrorctl.scsi.state.RegistrationRequest;
-import io.mirrorctl.scsi.state.RegistrationRequest.Action;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 import java.util.List;
@@ -19,16 +19,16 @@ import java.util.stream.Stream;
 
 /** The commands with which initiators register with a unit and reserve it. */
 final class PersistentReserveOutCommands {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       Stream.concat(
               Arrays.stream(Action.values()).map(PersistentReserveOutCommands::row),
               Stream.of(
-                  Opcode.of(
+                  ScsiCommandDefinition.of(
                       "RESERVE(6)",
                       "16 00000000 00",
                       CommandAccessType.REGISTRATION,
                       PersistentReserveOutCommands::reserve),
-                  Opcode.of(
+                  ScsiCommandDefinition.of(
                       "RELEASE(6)",
                       "17 00000000 00",
                       CommandAccessType.REGISTRATION,
@@ -46,8 +46,8 @@ final class PersistentReserveOutCommands {
 
   private PersistentReserveOutCommands() {}
 
-  private static Opcode row(Action action) {
-    return Opcode.of(
+  private static ScsiCommandDefinition row(Action action) {
+    return ScsiCommandDefinition.of(
             "PERSISTENT RESERVE OUT, " + action.name().replace('_', ' '),
             "5f/%02x ff 0000 ffffffff 00".formatted(action.code()),
             CommandAccessType.REGISTRATION,
@@ -63,7 +63,7 @@ final class PersistentReserveOutCommands {
   }
 
   private static ScsiResult run(Action action, ScsiTask task) throws ScsiStatusException {
-    RegistrationRequest request = read(action, task);
+    PersistentReserveOutRequest request = read(action, task);
     task.change(
         action.cause(),
         record -> {
@@ -79,7 +79,7 @@ final class PersistentReserveOutCommands {
    * Parses the parameter list. The APTPL flag is ignored, because registrations are always
    * persistent.
    */
-  static RegistrationRequest read(Action action, ScsiTask task) throws CheckCondition {
+  static PersistentReserveOutRequest read(Action action, ScsiTask task) throws CheckCondition {
     ByteBuffer list = task.data();
     if (list.limit() != LIST_BYTES) {
       throw new CheckCondition(Sense.LENGTH_ERROR);
@@ -88,7 +88,7 @@ final class PersistentReserveOutCommands {
       throw new CheckCondition(Sense.inParameters(FLAGS_AT));
     }
     boolean atAllPorts = (list.get(FLAGS_AT) & AT_ALL_PORTS) != 0;
-    return new RegistrationRequest(
+    return new PersistentReserveOutRequest(
         action,
         task.nexus().session().registrant(),
         atAllPorts ? atOtherPorts(task) : List.of(),

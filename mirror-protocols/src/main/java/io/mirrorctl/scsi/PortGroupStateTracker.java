@@ -127,7 +127,8 @@ final class PortGroupStateTracker {
    * Refuses a command if the current state of the port group does not allow the command. The port
    * group is the group that contains the given target port.
    */
-  void check(LunRecord record, Opcode opcode, TargetPort port, UnitAttentions attentions)
+  void check(
+      LunRecord record, ScsiCommandDefinition opcode, TargetPort port, UnitAttentions attentions)
       throws ScsiStatusException {
     AccessState state = of(record, port).state();
     if (opcode.isAcceptedIn(state)) {

@@ -22,13 +22,14 @@ import java.util.List;
  * are allocated.
  */
 final class ProvisioningCommands {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          Opcode.of("UNMAP", "42 00 00000000 1f ffff 00", WRITE, ProvisioningCommands::unmap)
+          ScsiCommandDefinition.of(
+                  "UNMAP", "42 00 00000000 1f ffff 00", WRITE, ProvisioningCommands::unmap)
               .where(LogicalUnitProperties::thin)
               .listing()
               .taking(task -> task.cdb().u16(7)),
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "GET LBA STATUS",
                   "9e/12 ffffffffffffffff ffffffff 00 00",
                   READ,

@@ -2,7 +2,7 @@ package io.mirrorctl.scsi;
 
 import static io.mirrorctl.scsi.CommandAccessType.READ;
 import static io.mirrorctl.scsi.CommandAccessType.WRITE;
-import static io.mirrorctl.scsi.Opcode.Amount.BLOCKS;
+import static io.mirrorctl.scsi.ScsiCommandDefinition.Amount.BLOCKS;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
@@ -22,7 +22,7 @@ final class ReadWriteCommands {
   private static final String CDB_12 = " 18 ffffffff ffffffff 1f 00";
   private static final String CDB_16 = " 18 ffffffffffffffff ffffffff 1f 00";
 
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
           reading("READ(6)", "08" + CDB_6, CdbLayout.SIX),
           reading("READ(10)", "28" + CDB_10, CdbLayout.TEN),
@@ -37,15 +37,15 @@ final class ReadWriteCommands {
 
   private ReadWriteCommands() {}
 
-  private static Opcode reading(String name, String usage, CdbLayout span) {
-    return Opcode.of(name, usage, READ, ReadWriteCommands::read)
+  private static ScsiCommandDefinition reading(String name, String usage, CdbLayout span) {
+    return ScsiCommandDefinition.of(name, usage, READ, ReadWriteCommands::read)
         .at(span)
         .giving(BLOCKS)
         .starting(ReadWriteCommands::startRead);
   }
 
-  private static Opcode writing(String name, String usage, CdbLayout span) {
-    return Opcode.of(name, usage, WRITE, ReadWriteCommands::write)
+  private static ScsiCommandDefinition writing(String name, String usage, CdbLayout span) {
+    return ScsiCommandDefinition.of(name, usage, WRITE, ReadWriteCommands::write)
         .at(span)
         .taking(BLOCKS)
         .starting(ReadWriteCommands::startWrite);

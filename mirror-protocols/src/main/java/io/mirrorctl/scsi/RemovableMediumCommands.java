@@ -18,15 +18,15 @@ import java.util.Optional;
 
 /** The commands that eject or load a removable medium, or prevent its removal. */
 final class RemovableMediumCommands {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "START STOP UNIT",
                   "1b 01 00 0f f7 00",
                   REMOVAL,
                   RemovableMediumCommands::startOrStop)
               .atMaster(),
-          Opcode.of(
+          ScsiCommandDefinition.of(
               "PREVENT ALLOW MEDIUM REMOVAL",
               "1e 00 0000 01 00",
               NONE,

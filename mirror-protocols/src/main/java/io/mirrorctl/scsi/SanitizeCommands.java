@@ -17,25 +17,25 @@ import java.util.Optional;
  * performs the wipe.
  */
 final class SanitizeCommands {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "SANITIZE OVERWRITE",
                   "48/a1 0000000000 ffff 00",
                   CommandAccessType.SANITIZE,
                   SanitizeCommands::overwrite)
               .taking(SanitizeCommands::listLength),
-          Opcode.of(
+          ScsiCommandDefinition.of(
               "SANITIZE BLOCK ERASE",
               "48/a2 0000000000 0000 00",
               CommandAccessType.SANITIZE,
               SanitizeCommands::erase),
-          Opcode.of(
+          ScsiCommandDefinition.of(
               "SANITIZE CRYPTOGRAPHIC ERASE",
               "48/a3 0000000000 0000 00",
               CommandAccessType.SANITIZE,
               SanitizeCommands::erase),
-          Opcode.of(
+          ScsiCommandDefinition.of(
               "SANITIZE EXIT FAILURE MODE",
               "48/9f 0000000000 0000 00",
               CommandAccessType.SANITIZE,

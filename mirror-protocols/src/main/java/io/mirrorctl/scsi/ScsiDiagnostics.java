@@ -16,17 +16,19 @@ import java.util.List;
  * unit always reports no defects, no logs and a successful self-test.
  */
 final class ScsiDiagnostics {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          Opcode.of("SEND DIAGNOSTIC", "1d 17 00 0000 00", WRITE_SETTINGS, task -> ScsiResult.GOOD),
-          Opcode.of(
+          ScsiCommandDefinition.of(
+              "SEND DIAGNOSTIC", "1d 17 00 0000 00", WRITE_SETTINGS, task -> ScsiResult.GOOD),
+          ScsiCommandDefinition.of(
               "READ DEFECT DATA(10)",
               "37 00 1f 00000000 ffff 00",
               READ,
               ScsiDiagnostics::readDefectData10),
-          Opcode.of("LOG SENSE", "4d 00 ff ff 00 ffff ffff 00", NONE, ScsiDiagnostics::log)
+          ScsiCommandDefinition.of(
+                  "LOG SENSE", "4d 00 ff ff 00 ffff ffff 00", NONE, ScsiDiagnostics::log)
               .acceptedIn(AccessState.STANDBY),
-          Opcode.of(
+          ScsiCommandDefinition.of(
               "READ DEFECT DATA(12)",
               "b7 1f ffffffff ffffffff 00 00",
               READ,

@@ -20,10 +20,10 @@ import org.jspecify.annotations.Nullable;
 sealed class ScsiRequest permits ScsiTask {
   static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
 
-  private final TargetNexus nexus;
+  private final DefaultNexus nexus;
   private final @Nullable LunNexusState unit;
   private final Cdb cdb;
-  private final Opcode opcode;
+  private final ScsiCommandDefinition opcode;
   private final @Nullable ScsiStatusException malformed;
   private final long first;
   private final long blocks;
@@ -40,11 +40,11 @@ sealed class ScsiRequest permits ScsiTask {
    *
    * @param unit the addressed unit, or null if there is none at this LUN
    */
-  ScsiRequest(TargetNexus nexus, @Nullable LunNexusState unit, Cdb cdb) {
+  ScsiRequest(DefaultNexus nexus, @Nullable LunNexusState unit, Cdb cdb) {
     this.nexus = nexus;
     this.unit = unit;
     this.cdb = cdb;
-    Opcode row = OpcodeTable.UNKNOWN;
+    ScsiCommandDefinition row = OpcodeTable.UNKNOWN;
     ScsiStatusException wrong = null;
     try {
       row = OpcodeTable.of(cdb, unit == null ? null : unit.unit());
@@ -63,7 +63,7 @@ sealed class ScsiRequest permits ScsiTask {
     return malformed;
   }
 
-  TargetNexus nexus() {
+  DefaultNexus nexus() {
     return nexus;
   }
 
@@ -89,7 +89,7 @@ sealed class ScsiRequest permits ScsiTask {
     return requireNonNull(unit);
   }
 
-  Opcode opcode() {
+  ScsiCommandDefinition opcode() {
     return opcode;
   }
 

@@ -3,7 +3,7 @@ package io.mirrorctl.scsi;
 import static com.google.common.base.Preconditions.checkArgument;
 
 import io.mirrorctl.scsi.protocol.InitiatorPort;
-import io.mirrorctl.scsi.protocol.Lun;
+import io.mirrorctl.scsi.protocol.LunNumberCodec;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.state.NexusSession;
 import io.mirrorctl.scsi.state.Registrant;
@@ -55,7 +55,7 @@ public final class ScsiTarget {
 
   /** Exports a unit to all initiators, replacing any unit with the same LUN. */
   public synchronized void map(int lun, LogicalUnit unit) {
-    checkArgument(lun >= 0 && lun <= Lun.HIGHEST, "LUN %s", lun);
+    checkArgument(lun >= 0 && lun <= LunNumberCodec.HIGHEST, "LUN %s", lun);
     var next = new TreeMap<>(units);
     next.put(lun, unit);
     publish(next);
@@ -86,8 +86,10 @@ public final class ScsiTarget {
    */
   public Nexus connect(InitiatorPort initiator, int group) {
     var registrant = new Registrant(initiator, new TargetPort(name, group));
-    return new TargetNexus(
-        this, new NexusSession(registrant, head, sessions.incrementAndGet()), TargetNexus.Kind.OWN);
+    return new DefaultNexus(
+        this,
+        new NexusSession(registrant, head, sessions.incrementAndGet()),
+        DefaultNexus.Kind.OWN);
   }
 
   /**
@@ -99,7 +101,7 @@ public final class ScsiTarget {
    */
   public ForwardedInitiatorSession acceptGuest(NexusSession session, boolean isKnown) {
     return new ForwardedInitiatorSession(
-        new TargetNexus(
-            this, session, isKnown ? TargetNexus.Kind.KNOWN_GUEST : TargetNexus.Kind.GUEST));
+        new DefaultNexus(
+            this, session, isKnown ? DefaultNexus.Kind.KNOWN_GUEST : DefaultNexus.Kind.GUEST));
   }
 }

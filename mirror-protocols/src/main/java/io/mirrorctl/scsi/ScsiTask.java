@@ -84,7 +84,7 @@ final class ScsiTask extends ScsiRequest {
    *
    * @param unit the addressed unit, or null if there is none at this LUN
    */
-  ScsiTask(TargetNexus nexus, @Nullable LunNexusState unit, Cdb cdb) {
+  ScsiTask(DefaultNexus nexus, @Nullable LunNexusState unit, Cdb cdb) {
     this(
         nexus,
         unit,
@@ -95,7 +95,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   private ScsiTask(
-      TargetNexus nexus,
+      DefaultNexus nexus,
       @Nullable LunNexusState unit,
       Cdb cdb,
       TaskSet tasks,

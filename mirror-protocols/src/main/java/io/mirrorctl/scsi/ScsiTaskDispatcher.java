@@ -25,7 +25,7 @@ import org.jspecify.annotations.Nullable;
  *   <li>asynchronously in a batch, through the task's starter;
  *   <li>on a thread, through the task's handler;
  *   <li>on the master head ({@link ForwardedScsiCommand});
- *   <li>on the head that owns the task's block ranges ({@link RangeOwnerForwardedTask}).
+ *   <li>on the head that owns the task's block ranges ({@link CommandForwardedToRangeOwner}).
  * </ul>
  */
 final class ScsiTaskDispatcher implements ScsiCommand {
@@ -38,7 +38,7 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   private static final long MAX_ASYNC_BYTES = 128 << 10;
 
   private final ScsiTask task;
-  private final Opcode opcode;
+  private final ScsiCommandDefinition opcode;
 
   /**
    * Whether the other head forwarded the command because this head owns the command's block ranges.
@@ -173,7 +173,7 @@ final class ScsiTaskDispatcher implements ScsiCommand {
       return false;
     }
     task.leave(); // See enterAndHandle for the reason.
-    return new RangeOwnerForwardedTask(task, ranges).start(neighbour, batch);
+    return new CommandForwardedToRangeOwner(task, ranges).start(neighbour, batch);
   }
 
   // ---- Execution on a thread

@@ -11,9 +11,9 @@ import org.jspecify.annotations.Nullable;
 
 /** The REPORT SUPPORTED OPERATION CODES command, which reports the table of accepted commands. */
 final class SupportedOpcodes {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "REPORT SUPPORTED OPERATION CODES",
                   "a3/0c 87 ff ffff ffffffff 00 00",
                   CommandAccessType.NONE,
@@ -59,10 +59,11 @@ final class SupportedOpcodes {
   }
 
   private static ByteBuffer all(LogicalUnit unit, boolean timeouts) {
-    List<Opcode> rows = OpcodeTable.ALL.stream().filter(row -> row.isSupportedBy(unit)).toList();
+    List<ScsiCommandDefinition> rows =
+        OpcodeTable.ALL.stream().filter(row -> row.isSupportedBy(unit)).toList();
     int bytes = rows.size() * (8 + (timeouts ? TIMEOUTS_BYTES : 0));
     ByteBuffer data = ByteBuffer.allocate(4 + bytes).putInt(bytes);
-    for (Opcode row : rows) {
+    for (ScsiCommandDefinition row : rows) {
       data.put((byte) row.code()).put((byte) 0);
       data.putShort((short) row.action()).put((byte) 0);
       data.put((byte) ((timeouts ? 2 : 0) | (row.hasAction() ? 1 : 0)));
@@ -72,7 +73,7 @@ final class SupportedOpcodes {
     return data;
   }
 
-  private static ByteBuffer one(@Nullable Opcode row, boolean timeouts) {
+  private static ByteBuffer one(@Nullable ScsiCommandDefinition row, boolean timeouts) {
     ByteBuffer data = ByteBuffer.allocate(4 + 32 + TIMEOUTS_BYTES).put((byte) 0);
     if (row == null) {
       return data.put((byte) NOT_SUPPORTED).putShort((short) 0);

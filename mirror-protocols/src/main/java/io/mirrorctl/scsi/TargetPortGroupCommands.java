@@ -25,16 +25,16 @@ import org.jspecify.annotations.Nullable;
  * unit is accessed, and let initiators choose the unit's master.
  */
 final class TargetPortGroupCommands {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "REPORT TARGET PORT GROUPS",
                   "a3/ea 00000000 ffffffff 00 00",
                   CommandAccessType.NONE,
                   TargetPortGroupCommands::report)
               .multiHeadOnly()
               .acceptedIn(AccessState.TRANSITIONING),
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "SET TARGET PORT GROUPS",
                   "a4/0a 00000000 ffffffff 00 00",
                   CommandAccessType.WRITE_SETTINGS,

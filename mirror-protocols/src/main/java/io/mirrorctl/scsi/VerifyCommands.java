@@ -2,7 +2,7 @@ package io.mirrorctl.scsi;
 
 import static io.mirrorctl.scsi.CommandAccessType.READ;
 import static io.mirrorctl.scsi.CommandAccessType.WRITE;
-import static io.mirrorctl.scsi.Opcode.Amount.BLOCKS;
+import static io.mirrorctl.scsi.ScsiCommandDefinition.Amount.BLOCKS;
 
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.scsi.protocol.CdbLayout;
@@ -20,7 +20,7 @@ final class VerifyCommands {
   private static final String CDB_12 = " 12 ffffffff ffffffff 1f 00";
   private static final String CDB_16 = " 12 ffffffffffffffff ffffffff 1f 00";
 
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
           verifying("VERIFY(10)", "2f" + CDB_10, CdbLayout.TEN),
           verifying("VERIFY(12)", "af" + CDB_12, CdbLayout.TWELVE),
@@ -34,14 +34,16 @@ final class VerifyCommands {
 
   private VerifyCommands() {}
 
-  private static Opcode verifying(String name, String usage, CdbLayout span) {
-    return Opcode.of(name, usage, READ, VerifyCommands::verify)
+  private static ScsiCommandDefinition verifying(String name, String usage, CdbLayout span) {
+    return ScsiCommandDefinition.of(name, usage, READ, VerifyCommands::verify)
         .at(span)
         .taking(task -> compares(task) ? BLOCKS.of(task) : 0);
   }
 
-  private static Opcode writing(String name, String usage, CdbLayout span) {
-    return Opcode.of(name, usage, WRITE, VerifyCommands::writeAndVerify).at(span).taking(BLOCKS);
+  private static ScsiCommandDefinition writing(String name, String usage, CdbLayout span) {
+    return ScsiCommandDefinition.of(name, usage, WRITE, VerifyCommands::writeAndVerify)
+        .at(span)
+        .taking(BLOCKS);
   }
 
   private static boolean compares(ScsiTask task) {

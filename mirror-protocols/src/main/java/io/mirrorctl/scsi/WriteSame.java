@@ -1,7 +1,7 @@
 package io.mirrorctl.scsi;
 
 import static io.mirrorctl.scsi.CommandAccessType.WRITE;
-import static io.mirrorctl.scsi.Opcode.Amount.exactly;
+import static io.mirrorctl.scsi.ScsiCommandDefinition.Amount.exactly;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
@@ -23,12 +23,13 @@ import java.util.Set;
  * zeroes, the commands may deallocate the range instead.
  */
 final class WriteSame {
-  static final List<Opcode> COMMANDS =
+  static final List<ScsiCommandDefinition> COMMANDS =
       List.of(
-          Opcode.of("WRITE SAME(10)", "41 08 ffffffff 1f ffff 00", WRITE, WriteSame::run)
+          ScsiCommandDefinition.of(
+                  "WRITE SAME(10)", "41 08 ffffffff 1f ffff 00", WRITE, WriteSame::run)
               .at(CdbLayout.TEN)
               .taking(exactly(WriteSame::block)),
-          Opcode.of(
+          ScsiCommandDefinition.of(
                   "WRITE SAME(16)", "93 09 ffffffffffffffff ffffffff 1f 00", WRITE, WriteSame::run)
               .at(CdbLayout.SIXTEEN)
               .taking(exactly(WriteSame::block)));

@@ -10,11 +10,11 @@ import java.util.UUID;
 /** A head with real clocks, threads and ZooKeeper servers. */
 public final class RealHead implements AutoCloseable {
   private final RealMember member;
-  private final ClusterLunAdmissionManager gates;
+  private final IscsiHeadGroupMembership gates;
 
   public RealHead(EmbeddedZooKeeper server, int number) throws IOException {
     member = new RealMember(server, "/heads", number);
-    gates = ClusterLunAdmissionManager.join(member.node(), member.membership(), Map.of());
+    gates = IscsiHeadGroupMembership.join(member.node(), member.membership(), Map.of());
   }
 
   /**

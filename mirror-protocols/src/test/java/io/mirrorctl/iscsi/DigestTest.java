@@ -3,7 +3,7 @@ package io.mirrorctl.iscsi;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.io.BaseEncoding;
-import io.mirrorctl.iscsi.Pdu.Digest;
+import io.mirrorctl.iscsi.PduConstants.Digest;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 import org.junit.jupiter.api.Test;

@@ -248,7 +248,7 @@ class IscsiServerTest {
         Sent part = new Sent(0x05).u32(16, write.tag()).u32(20, -1).u32(36, i).u32(40, 4 * i);
         initiator.send(part.u8(1, i == 127 ? 0x80 : 0).data(new byte[4]).withWrongDataDigest());
       }
-      assertThat(initiator.answer().opcode()).isEqualTo(Pdu.REJECT);
+      assertThat(initiator.answer().opcode()).isEqualTo(PduConstants.REJECT);
       assertThat(initiator.answer().sense()).isEqualTo("b/4705");
     }
   }
@@ -319,10 +319,10 @@ class IscsiServerTest {
       }
       while (!places.isEmpty()) {
         Received answer = initiator.answer();
-        if (answer.opcode() == Pdu.READY) {
+        if (answer.opcode() == PduConstants.READY) {
           int length = answer.u32(44);
           initiator.send(RawInitiator.data(answer, 0, answer.u32(40), new byte[length]));
-        } else if (answer.opcode() == Pdu.RESPONSE || (answer.u8(1) & 1) != 0) {
+        } else if (answer.opcode() == PduConstants.RESPONSE || (answer.u8(1) & 1) != 0) {
           assertThat(answer.u8(3)).isZero();
           assertThat(places.remove(answer.tag())).isNotNull();
         }
@@ -388,7 +388,8 @@ class IscsiServerTest {
         RawInitiator initiator = RawInitiator.login(shared.address(), 2)) {
       String reserve = "16 00 000000 00";
       assertThat(initiator.ask(initiator.command(reserve)).u8(3)).isZero();
-      assertThat(initiator.ask(initiator.logout()).opcode()).isEqualTo(Pdu.LOGOUT_RESPONSE);
+      assertThat(initiator.ask(initiator.logout()).opcode())
+          .isEqualTo(PduConstants.LOGOUT_RESPONSE);
 
       assertThat(other.ask(other.command(reserve)).u8(3)).isZero();
     }
@@ -432,7 +433,7 @@ class IscsiServerTest {
         for (int i = 0; i < 3; i++) {
           try (RawInitiator initiator = RawInitiator.login(shared.address(), 1)) {
             assertThat(initiator.ask(initiator.command("00 00 000000 00")).opcode())
-                .isEqualTo(Pdu.RESPONSE);
+                .isEqualTo(PduConstants.RESPONSE);
           }
         }
       }

@@ -133,7 +133,7 @@ class IscsiSessionRegistryTest {
       thaw.countDown();
       assertThat(initiator.answer().tag()).isEqualTo(write.tag());
       Received event = initiator.answer();
-      assertThat(event.opcode()).isEqualTo(Pdu.ASYNC);
+      assertThat(event.opcode()).isEqualTo(PduConstants.ASYNC);
       assertThat(event.u8(36)).describedAs("session dropped").isEqualTo(3);
       initiator.awaitClosed();
       closed.join();
@@ -144,7 +144,7 @@ class IscsiSessionRegistryTest {
   void aLogoutIsAnsweredAndCloses() throws Exception {
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1)) {
       Received answer = initiator.ask(new RawInitiator.Sent(0x46).u32(16, 50));
-      assertThat(answer.opcode()).isEqualTo(Pdu.LOGOUT_RESPONSE);
+      assertThat(answer.opcode()).isEqualTo(PduConstants.LOGOUT_RESPONSE);
       assertThat(answer.u8(2)).isZero();
       initiator.awaitClosed();
     }
@@ -200,7 +200,7 @@ class IscsiSessionRegistryTest {
     try (RawInitiator silent = RawInitiator.login(portal.address(), 1, unasked)) {
       silent.send(silent.write(0, 16, new byte[512]).u8(1, 0x20));
       if (unasked.equals("InitialR2T=Yes")) {
-        assertThat(silent.answer().opcode()).isEqualTo(Pdu.READY);
+        assertThat(silent.answer().opcode()).isEqualTo(PduConstants.READY);
       } else {
         await().until(() -> portal.server.bytesInFlight() > 0);
       }

@@ -8,7 +8,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.fuzz.FuzzTests;
-import io.mirrorctl.iscsi.Authentication.ChapAlgorithm;
+import io.mirrorctl.iscsi.ChapAuthenticator.ChapAlgorithm;
 import io.mirrorctl.iscsi.IscsiTargetLookup.Chap;
 import io.mirrorctl.iscsi.IscsiTargetLookup.Credentials;
 import io.mirrorctl.iscsi.Login.LoginAnswer;
@@ -123,7 +123,7 @@ class LoginFuzzTest {
         new IscsiOperationalParameters().agreed(new InitiatorPort(HOST, 1), 1, Optional.empty());
     var reached = new InetSocketAddress(InetAddresses.forString("10.0.0.7"), 3260);
     var session = new TextRequestHandler(TARGETS, agreed, reached);
-    int tag = Pdu.NO_TAG;
+    int tag = PduConstants.NO_TAG;
     for (ByteBuffer request : requests(input)) {
       int flags = request.hasRemaining() ? request.get() : 0;
       int most = session.segmentToInitiator();
@@ -132,11 +132,11 @@ class LoginFuzzTest {
 
         assertThat(answer.text().remaining())
             .isLessThanOrEqualTo(Math.max(most, session.segmentToInitiator()));
-        assertThat(answer.isFinal()).isEqualTo(answer.tag() == Pdu.NO_TAG);
+        assertThat(answer.isFinal()).isEqualTo(answer.tag() == PduConstants.NO_TAG);
         tag = answer.tag();
       } catch (TextInput.Malformed e) {
         assertThat(e).hasMessageMatching("\\P{Cntrl}+");
-        tag = Pdu.NO_TAG;
+        tag = PduConstants.NO_TAG;
       }
     }
   }

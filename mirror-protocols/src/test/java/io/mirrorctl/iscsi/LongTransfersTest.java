@@ -91,7 +91,7 @@ class LongTransfersTest {
 
   /** Sends the requested data, filled with one value. */
   private static void send(RawInitiator by, Received ready, int value) throws IOException {
-    assertThat(ready.opcode()).isEqualTo(Pdu.READY);
+    assertThat(ready.opcode()).isEqualTo(PduConstants.READY);
     int from = ready.u32(40);
     int end = from + ready.u32(44);
     int longest = IscsiOperationalParameters.OUR_SEGMENT;
@@ -107,7 +107,7 @@ class LongTransfersTest {
   /** Sends all requested data until a command completes, and returns its response. */
   private static Received sendAll(RawInitiator by, int value) throws IOException {
     Received answer = by.answer();
-    while (answer.opcode() == Pdu.READY) {
+    while (answer.opcode() == PduConstants.READY) {
       send(by, answer, value);
       answer = by.answer();
     }
@@ -124,7 +124,7 @@ class LongTransfersTest {
       int read = 0;
       for (int number = 0; read < 512 * blocks; number++) {
         Received data = firmware.answer();
-        assertThat(data.opcode()).isEqualTo(Pdu.DATA_IN);
+        assertThat(data.opcode()).isEqualTo(PduConstants.DATA_IN);
         assertThat(data.u32(36)).isEqualTo(number);
         assertThat(data.u32(40)).isEqualTo(read);
         byte[] bytes = data.bytes();
@@ -207,7 +207,7 @@ class LongTransfersTest {
   }
 
   @ParameterizedTest
-  @ValueSource(ints = {TaskManagement.ABORT_TASK, TaskManagement.LOGICAL_UNIT_RESET})
+  @ValueSource(ints = {TaskManagementRequest.ABORT_TASK, TaskManagementRequest.LOGICAL_UNIT_RESET})
   void anAbortEndsALongWriteBetweenPieces(int function) throws Exception {
     try (RawInitiator one = login(1);
         RawInitiator other = RawInitiator.login(portal.address(), 2)) {
@@ -221,7 +221,7 @@ class LongTransfersTest {
       send(one, asked, 1); // This data was already in flight.
 
       Received written = other.answer();
-      if (function == TaskManagement.ABORT_TASK) {
+      if (function == TaskManagementRequest.ABORT_TASK) {
         assertThat(written.u8(3)).isZero();
         assertThat(disk.writes).containsExactly("1 at 0", "1 at 4", "2 at 10");
       }
@@ -278,7 +278,7 @@ class LongTransfersTest {
       clock.forward(Duration.ofSeconds(5));
       send(one, asked, 1);
       Received ping = one.receive();
-      assertThat(ping.opcode()).isEqualTo(Pdu.NOP_IN);
+      assertThat(ping.opcode()).isEqualTo(PduConstants.NOP_IN);
       assertThat(disk.writes).hasSize(1);
       one.pong(ping);
       assertThat(sendAll(one, 1).u8(3)).isZero();
@@ -296,7 +296,7 @@ class LongTransfersTest {
       one.send(longWrite(one, 0, 64 * BLOCKS).u32(20, expected));
       Received written = sendAll(one, 1);
       assertThat(written.u8(3)).isZero();
-      assertThat(written.u8(1)).isEqualTo(0x80 | Pdu.OVERFLOW);
+      assertThat(written.u8(1)).isEqualTo(0x80 | PduConstants.OVERFLOW);
       assertThat(written.u32(44)).isEqualTo(missing);
       assertThat(disk.content[expected - 1]).isEqualTo((byte) 1);
       assertThat(disk.content[expected]).isZero();
@@ -307,9 +307,9 @@ class LongTransfersTest {
       do {
         data = one.answer();
         read += data.data().remaining();
-      } while ((data.u8(1) & Pdu.WITH_STATUS) == 0);
+      } while ((data.u8(1) & PduConstants.WITH_STATUS) == 0);
       assertThat(read).isEqualTo(expected);
-      assertThat(data.u8(1)).isEqualTo(0x80 | Pdu.WITH_STATUS | Pdu.OVERFLOW);
+      assertThat(data.u8(1)).isEqualTo(0x80 | PduConstants.WITH_STATUS | PduConstants.OVERFLOW);
       assertThat(data.u32(44)).isEqualTo(missing);
       assertThat(other.ask(overlapping(other)).u8(3)).as("nobody is kept out").isZero();
     }
@@ -322,7 +322,7 @@ class LongTransfersTest {
       disk.isFull = true;
       Received failed = sendAll(one, 1);
       assertThat(failed.sense()).isEqualTo("7/2707");
-      assertThat(failed.u8(1)).isEqualTo(0x80 | Pdu.UNDERFLOW);
+      assertThat(failed.u8(1)).isEqualTo(0x80 | PduConstants.UNDERFLOW);
       assertThat(failed.u32(44)).isEqualTo(20 * MEBIBYTE - 2 * PIECE);
     }
   }
@@ -337,7 +337,7 @@ class LongTransfersTest {
       one.send(RawInitiator.data(asked, 1, asked.u32(40), new byte[512]));
       Received failed = sendAll(one, 1);
       assertThat(failed.sense()).isEqualTo("b/4705");
-      assertThat(failed.u8(1)).isEqualTo(0x80 | Pdu.UNDERFLOW);
+      assertThat(failed.u8(1)).isEqualTo(0x80 | PduConstants.UNDERFLOW);
       assertThat(failed.u32(44)).as("residual").isEqualTo(20 * MEBIBYTE - PIECE);
       assertThat(other.ask(overlapping(other)).u8(3)).as("nobody is kept out").isZero();
     }

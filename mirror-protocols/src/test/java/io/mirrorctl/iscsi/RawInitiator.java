@@ -4,7 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.net.HostAndPort;
-import io.mirrorctl.iscsi.Pdu.Digest;
+import io.mirrorctl.iscsi.PduConstants.Digest;
 import io.mirrorctl.net.Endpoint;
 import java.io.Closeable;
 import java.io.EOFException;

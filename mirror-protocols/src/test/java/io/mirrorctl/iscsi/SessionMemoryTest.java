@@ -50,7 +50,7 @@ class SessionMemoryTest {
         for (int i = 0; i < 32; i++) {
           one.send(one.write(i * BLOCKS, BLOCKS, new byte[0]));
         }
-        assertThat(one.answer().opcode()).isEqualTo(Pdu.READY);
+        assertThat(one.answer().opcode()).isEqualTo(PduConstants.READY);
       }
       await().until(() -> portal.server.bytesInFlight() >= LIMIT / 2);
 
@@ -77,7 +77,7 @@ class SessionMemoryTest {
     while (answer.tag() != register.tag()) {
       answer = initiator.answer(); // The target has requested the data of a write.
     }
-    assertThat(answer.opcode()).isEqualTo(Pdu.READY);
+    assertThat(answer.opcode()).isEqualTo(PduConstants.READY);
     byte[] key = new byte[24];
     key[15] = 1;
     initiator.send(RawInitiator.data(answer, 0, 0, key));
@@ -98,7 +98,7 @@ class SessionMemoryTest {
         greedy.add(other);
         for (int i = 0; i < 8; i++) {
           assertThat(other.ask(other.write(i * BLOCKS, BLOCKS, new byte[0])).opcode())
-              .isEqualTo(Pdu.READY);
+              .isEqualTo(PduConstants.READY);
         }
       }
       Sent read = one.read(0, 2 * BLOCKS);
@@ -109,14 +109,14 @@ class SessionMemoryTest {
       assertThat(aborted.u8(2)).isZero();
 
       Received answer = one.ask(one.command("00 0000000000").u32(16, read.tag()));
-      assertThat(answer.opcode()).isEqualTo(Pdu.RESPONSE);
+      assertThat(answer.opcode()).isEqualTo(PduConstants.RESPONSE);
 
       clock.forward(Duration.ofSeconds(26));
       for (RawInitiator other : greedy) {
         other.close();
       }
       await().until(() -> portal.server.bytesInFlight() == 0);
-      assertThat(one.ask(one.command("00 0000000000")).opcode()).isEqualTo(Pdu.RESPONSE);
+      assertThat(one.ask(one.command("00 0000000000")).opcode()).isEqualTo(PduConstants.RESPONSE);
     } finally {
       for (RawInitiator other : greedy) {
         other.close();
@@ -151,7 +151,7 @@ class SessionMemoryTest {
       for (RawInitiator one : all) {
         for (int left = 96; left > 0; ) {
           Received answer = one.answer();
-          if (answer.opcode() == Pdu.READY) {
+          if (answer.opcode() == PduConstants.READY) {
             sendAll(one, answer, data, places.get(answer.tag()));
           } else {
             assertThat(answer.u8(3)).describedAs("status").isZero();

@@ -91,7 +91,7 @@ class StaleWritesTest {
       assertThat(other.ask(other.write(0, 1, filled(2))).u8(3)).isZero();
       cut.send(RawInitiator.data(ready, 0, 0, filled(1)));
       Received ping = cut.receive();
-      assertThat(ping.opcode()).isEqualTo(Pdu.NOP_IN);
+      assertThat(ping.opcode()).isEqualTo(PduConstants.NOP_IN);
       clock.forward(Duration.ofSeconds(10));
       cut.awaitClosed();
     }
@@ -109,7 +109,7 @@ class StaleWritesTest {
       clock.forward(Duration.ofSeconds(5));
       assertThat(other.ask(other.write(0, 1, filled(2))).u8(3)).isZero();
       queued.turn.countDown();
-      assertThat(frozen.receive().opcode()).isEqualTo(Pdu.NOP_IN);
+      assertThat(frozen.receive().opcode()).isEqualTo(PduConstants.NOP_IN);
       clock.forward(Duration.ofSeconds(10));
       frozen.awaitClosed();
     }
@@ -129,11 +129,11 @@ class StaleWritesTest {
       queued.waiting.await();
       clock.forward(Duration.ofSeconds(1));
       Received ping = cut.receive();
-      assertThat(ping.opcode()).isEqualTo(Pdu.NOP_IN);
+      assertThat(ping.opcode()).isEqualTo(PduConstants.NOP_IN);
       cut.pong(ping);
       clock.forward(Duration.ofMillis(4100));
       queued.turn.countDown();
-      assertThat(cut.receive().opcode()).as("it is asked first").isEqualTo(Pdu.NOP_IN);
+      assertThat(cut.receive().opcode()).as("it is asked first").isEqualTo(PduConstants.NOP_IN);
       clock.forward(Duration.ofMillis(900));
       for (int newer = 2; newer <= 3; newer++) {
         assertThat(other.ask(other.write(0, 1, filled(newer))).u8(3)).isZero();
@@ -198,7 +198,7 @@ class StaleWritesTest {
     try (RawInitiator host = RawInitiator.login(portal.address(), 1)) {
       clock.forward(Duration.ofSeconds(6));
       host.send(host.write(0, 1, new byte[0]));
-      assertThat(receiveNoPing(host).opcode()).isEqualTo(Pdu.READY);
+      assertThat(receiveNoPing(host).opcode()).isEqualTo(PduConstants.READY);
       Sent unproven = host.write(1, 1, filled(2));
       host.send(unproven);
       Sent later = host.command("00 00000000 00");
@@ -214,7 +214,7 @@ class StaleWritesTest {
 
   private static Received receiveNoPing(RawInitiator firmware) throws IOException {
     Received received = firmware.receive();
-    while (received.opcode() == Pdu.NOP_IN) {
+    while (received.opcode() == PduConstants.NOP_IN) {
       received = firmware.receive();
     }
     return received;

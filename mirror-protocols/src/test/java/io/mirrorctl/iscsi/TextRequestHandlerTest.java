@@ -1,6 +1,6 @@
 package io.mirrorctl.iscsi;
 
-import static io.mirrorctl.iscsi.Pdu.NO_TAG;
+import static io.mirrorctl.iscsi.PduConstants.NO_TAG;
 import static io.mirrorctl.iscsi.TestTargets.DISKS;
 import static io.mirrorctl.iscsi.TestTargets.HOST;
 import static java.nio.charset.StandardCharsets.UTF_8;

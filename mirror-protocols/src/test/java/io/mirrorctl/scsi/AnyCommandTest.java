@@ -28,13 +28,13 @@ class AnyCommandTest {
   private static final int ROUNDS = 50;
   private static final PortGroups HEADS = new TwoHeads(AccessState.NON_OPTIMIZED);
 
-  static List<Opcode> commands() {
+  static List<ScsiCommandDefinition> commands() {
     return OpcodeTable.ALL;
   }
 
   @ParameterizedTest
   @MethodSource("commands")
-  void changesOnlyTheAddressedBlocksAndLeaksNoBuffer(Opcode row) {
+  void changesOnlyTheAddressedBlocksAndLeaksNoBuffer(ScsiCommandDefinition row) {
     var random = new Random(row.code() << 5 | row.action());
     for (int i = 0; i < ROUNDS; i++) {
       check(cdb(row, random), random.nextInt(8) * BLOCK + random.nextInt(4) / 3 * 100);
@@ -44,7 +44,7 @@ class AnyCommandTest {
   /**
    * Returns a random CDB for a command. Most of the CDBs are valid and address the first blocks.
    */
-  private static byte[] cdb(Opcode row, Random random) {
+  private static byte[] cdb(ScsiCommandDefinition row, Random random) {
     byte[] cdb = new byte[16];
     random.nextBytes(cdb);
     boolean right = random.nextInt(8) > 0;

@@ -379,7 +379,7 @@ class CommandsBetweenHeadsTest {
 
   private static ScsiCommand writeOfGuest(Head at, Initiator of) {
     ForwardedInitiatorSession guest =
-        at.target.acceptGuest(((TargetNexus) of.nexus()).session(), false);
+        at.target.acceptGuest(((DefaultNexus) of.nexus()).session(), false);
     byte[] cdb = HexFormat.of().parseHex(WRITE.replace(" ", ""));
     return guest.take(Initiator.shape(BLOCK).identity(), cdb, 0);
   }

@@ -7,7 +7,7 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
-import io.mirrorctl.scsi.protocol.Lun;
+import io.mirrorctl.scsi.protocol.LunNumberCodec;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
 import io.mirrorctl.scsi.state.LunRecordAccessor;
@@ -151,7 +151,7 @@ final class Initiator {
   /** Runs a command that sends data to the given LUN. */
   ScsiResult run(int lun, String cdb, byte[] data) {
     ScsiCommand command =
-        nexus.take(Lun.encode(lun), HexFormat.of().parseHex(cdb.replace(" ", "")));
+        nexus.take(LunNumberCodec.encode(lun), HexFormat.of().parseHex(cdb.replace(" ", "")));
     if (command.takes() == 0) {
       return execute(command, null);
     }

@@ -18,9 +18,9 @@ import io.mirrorctl.scsi.protocol.ScsiStatusException;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.state.LunRecord;
 import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.PersistentReserveOutRequest;
+import io.mirrorctl.scsi.state.PersistentReserveOutRequest.Action;
 import io.mirrorctl.scsi.state.Registrant;
-import io.mirrorctl.scsi.state.RegistrationRequest;
-import io.mirrorctl.scsi.state.RegistrationRequest.Action;
 import io.mirrorctl.scsi.state.Reservations;
 import java.util.ArrayList;
 import java.util.List;
@@ -80,7 +80,8 @@ class RegistrationRequestTest {
 
       String expected = model.ask(who, others, action.code(), type, key, actionKey);
       List<Registrant> also = others.stream().map(one -> NEXUSES.get(one).registrant()).toList();
-      var request = new RegistrationRequest(action, asker.registrant(), also, type, key, actionKey);
+      var request =
+          new PersistentReserveOutRequest(action, asker.registrant(), also, type, key, actionKey);
       LunRecord old = record;
       String outcome = "GOOD";
       try {
@@ -180,7 +181,7 @@ class RegistrationRequestTest {
     Reservations full = now;
     var lines = new ListAppender<ILoggingEvent>();
     lines.start();
-    var log = (Logger) LoggerFactory.getLogger(RegistrationRequest.class);
+    var log = (Logger) LoggerFactory.getLogger(PersistentReserveOutRequest.class);
     log.addAppender(lines);
     try {
       assertThatThrownBy(() -> register(BOB, 1).apply(full)).isInstanceOf(CheckCondition.class);
@@ -194,7 +195,7 @@ class RegistrationRequestTest {
         .contains("255 belong to forgetful", "CLEAR");
   }
 
-  private static RegistrationRequest register(NexusSession who, long key) {
-    return new RegistrationRequest(Action.REGISTER, who.registrant(), List.of(), 0, 0, key);
+  private static PersistentReserveOutRequest register(NexusSession who, long key) {
+    return new PersistentReserveOutRequest(Action.REGISTER, who.registrant(), List.of(), 0, 0, key);
   }
 }

@@ -67,7 +67,7 @@ class TargetPortGroupCommandsTest {
 
   @Test
   void eachCommandIsAcceptedInTheStatesOfItsTableRow() {
-    for (Opcode row : OpcodeTable.ALL) {
+    for (ScsiCommandDefinition row : OpcodeTable.ALL) {
       String command = "%02x".formatted(row.code());
       String name = row.hasAction() ? "%s/%x".formatted(command, row.action()) : command;
       for (AccessState state : AccessState.values()) {

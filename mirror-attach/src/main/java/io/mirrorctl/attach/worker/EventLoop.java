@@ -7,7 +7,7 @@ import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
-import io.mirrorctl.nbd.client.NbdPipeline;
+import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import io.mirrorctl.net.Endpoint;
 import java.io.EOFException;
 import java.io.IOException;
@@ -40,7 +40,7 @@ final class EventLoop {
   /** Completes when the first connection attempt has ended. */
   private final CompletableFuture<Boolean> attempted = new CompletableFuture<>();
 
-  private @Nullable NbdPipeline pipeline;
+  private @Nullable NonBlockingNbdConnection pipeline;
   private int node;
   private int socket;
   private long nextTickMillis = Long.MIN_VALUE;
@@ -120,7 +120,7 @@ final class EventLoop {
     }
   }
 
-  private void querySize(NbdPipeline current, int index) {
+  private void querySize(NonBlockingNbdConnection current, int index) {
     nextSizeMillis = Long.MAX_VALUE;
     env.ioWhenPossible(() -> {
       try {
@@ -184,7 +184,7 @@ final class EventLoop {
     });
   }
 
-  private void connected(UsableNodeFinder.Found<NbdPipeline> found) {
+  private void connected(UsableNodeFinder.Found<NonBlockingNbdConnection> found) {
     pipeline = found.connection();
     node = found.node();
     NativeFileDescriptor file = NativeFileDescriptor.of(pipeline.channel());

@@ -1,6 +1,6 @@
 package io.mirrorctl.attach.worker;
 
-import io.mirrorctl.nbd.client.NbdPipeline;
+import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import java.nio.ByteBuffer;
 
 /**
@@ -10,40 +10,47 @@ import java.nio.ByteBuffer;
 interface NodeConnection {
   int maxRequestBytes();
 
-  void read(long offset, ByteBuffer into, NbdPipeline.Completion completion);
+  void read(long offset, ByteBuffer into, NonBlockingNbdConnection.Completion completion);
 
-  void write(long offset, ByteBuffer from, NbdPipeline.Completion completion);
+  void write(long offset, ByteBuffer from, NonBlockingNbdConnection.Completion completion);
 
   void writeZeroes(
-      long offset, int length, boolean keepAllocated, NbdPipeline.Completion completion);
+      long offset,
+      int length,
+      boolean keepAllocated,
+      NonBlockingNbdConnection.Completion completion);
 
-  void flush(NbdPipeline.Completion completion);
+  void flush(NonBlockingNbdConnection.Completion completion);
 
   /** A connection over NBD. */
-  record OverNbd(NbdPipeline pipeline) implements NodeConnection {
+  record OverNbd(NonBlockingNbdConnection pipeline) implements NodeConnection {
     @Override
     public int maxRequestBytes() {
       return pipeline.blockSizes().maximum();
     }
 
     @Override
-    public void read(long offset, ByteBuffer into, NbdPipeline.Completion completion) {
+    public void read(long offset, ByteBuffer into, NonBlockingNbdConnection.Completion completion) {
       pipeline.read(offset, into, completion);
     }
 
     @Override
-    public void write(long offset, ByteBuffer from, NbdPipeline.Completion completion) {
+    public void write(
+        long offset, ByteBuffer from, NonBlockingNbdConnection.Completion completion) {
       pipeline.write(offset, from, completion);
     }
 
     @Override
     public void writeZeroes(
-        long offset, int length, boolean keepAllocated, NbdPipeline.Completion completion) {
+        long offset,
+        int length,
+        boolean keepAllocated,
+        NonBlockingNbdConnection.Completion completion) {
       pipeline.writeZeroes(offset, length, keepAllocated, completion);
     }
 
     @Override
-    public void flush(NbdPipeline.Completion completion) {
+    public void flush(NonBlockingNbdConnection.Completion completion) {
       pipeline.flush(completion);
     }
   }

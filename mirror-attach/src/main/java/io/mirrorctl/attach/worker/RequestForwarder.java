@@ -5,7 +5,7 @@ import static java.util.Objects.requireNonNull;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.client.NbdPipeline;
+import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -207,7 +207,7 @@ final class RequestForwarder {
       return;
     }
     int length = (int) Math.min(end - offset, requireNonNull(node).maxRequestBytes());
-    NbdPipeline.Completion completion =
+    NonBlockingNbdConnection.Completion completion =
         error -> {
           if (error == null) {
             request.completedBytes += length;

@@ -12,7 +12,7 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.nbd.client.NbdExportInfoQuery;
-import io.mirrorctl.nbd.client.NbdPipeline;
+import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -99,7 +99,7 @@ public final class UsableNodeFinder {
    * @param obstacles receives the reason for each failed attempt
    * @throws IOException if the client is refused permanently
    */
-  Found<NbdPipeline> reattach(int first, long deviceBytes, Consumer<String> obstacles)
+  Found<NonBlockingNbdConnection> reattach(int first, long deviceBytes, Consumer<String> obstacles)
       throws IOException, InterruptedException {
     if (env.millis() - foundMillis >= STABLE_MILLIS) {
       delay = Duration.ZERO;
@@ -111,7 +111,7 @@ public final class UsableNodeFinder {
       ParallelNodeProber.Result probe = probes.next();
       try {
         probe.check();
-        NbdPipeline pipeline = connect(probe.node(), deviceBytes);
+        NonBlockingNbdConnection pipeline = connect(probe.node(), deviceBytes);
         foundMillis = env.millis();
         return new Found<>(probe.node(), pipeline);
       } catch (IOException e) {
@@ -129,9 +129,9 @@ public final class UsableNodeFinder {
     return NbdExportInfoQuery.sizeBytes(config.nodes().get(node), client, env);
   }
 
-  private NbdPipeline connect(int node, long deviceBytes) throws IOException {
-    NbdPipeline pipeline =
-        NbdPipeline.reattach(config.nodes().get(node), client, config.client(), env);
+  private NonBlockingNbdConnection connect(int node, long deviceBytes) throws IOException {
+    NonBlockingNbdConnection pipeline =
+        NonBlockingNbdConnection.reattach(config.nodes().get(node), client, config.client(), env);
     try {
       array.check(pipeline.description());
     } catch (DeviceException e) {

@@ -4,7 +4,7 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.nbd.client.NbdPipeline;
+import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
@@ -189,28 +189,34 @@ final class SimulatedWorker {
     }
 
     @Override
-    public void read(long offset, ByteBuffer into, NbdPipeline.Completion completion) {
+    public void read(long offset, ByteBuffer into, NonBlockingNbdConnection.Completion completion) {
       submit(() -> nodes.read(offset, into), completion, heldReplies);
     }
 
     @Override
-    public void write(long offset, ByteBuffer from, NbdPipeline.Completion completion) {
+    public void write(
+        long offset, ByteBuffer from, NonBlockingNbdConnection.Completion completion) {
       submit(() -> nodes.write(offset, from), completion, network);
     }
 
     @Override
     public void writeZeroes(
-        long offset, int length, boolean keepAllocated, NbdPipeline.Completion completion) {
+        long offset,
+        int length,
+        boolean keepAllocated,
+        NonBlockingNbdConnection.Completion completion) {
       write(offset, ByteBuffer.allocate(length), completion);
     }
 
     @Override
-    public void flush(NbdPipeline.Completion completion) {
+    public void flush(NonBlockingNbdConnection.Completion completion) {
       submit(() -> nodes.flush(path.timeout()), completion, network);
     }
 
     private void submit(
-        Operation operation, NbdPipeline.Completion completion, List<Operation> replies) {
+        Operation operation,
+        NonBlockingNbdConnection.Completion completion,
+        List<Operation> replies) {
       network.add(() -> {
         try {
           operation.run();

@@ -11,7 +11,7 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
-import io.mirrorctl.nbd.client.NbdPipeline;
+import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import io.mirrorctl.nbd.server.TestServer;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -55,7 +55,7 @@ class UsableNodeFinderTest {
     return new UsableNodeFinder(config, StallTolerantClock.env());
   }
 
-  private NbdPipeline connect() throws Exception {
+  private NonBlockingNbdConnection connect() throws Exception {
     return search("vol").reattach(0, BYTES, obstacles::add).connection();
   }
 
@@ -117,7 +117,7 @@ class UsableNodeFinderTest {
    */
   @Test
   void aNewConnectionEndsThePreviousOne() throws Exception {
-    try (NbdPipeline old = connect();
+    try (NonBlockingNbdConnection old = connect();
         var _ = connect()) {
       old.write(0, ByteBuffer.allocate(512).put(0, (byte) 1), _ -> {});
 

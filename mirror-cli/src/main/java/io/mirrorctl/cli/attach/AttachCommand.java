@@ -2,7 +2,7 @@ package io.mirrorctl.cli.attach;
 
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.attach.AttachedArray;
-import io.mirrorctl.attach.AttachmentProcess;
+import io.mirrorctl.attach.AttachmentProcessLauncher;
 import io.mirrorctl.attach.BlockDeviceAttachment;
 import io.mirrorctl.attach.BlockDeviceBackend;
 import io.mirrorctl.attach.ExternalProgramRunner;
@@ -147,7 +147,7 @@ public final class AttachCommand extends DiskSubcommand {
       checkMountPoint(directory.get());
     }
     BlockDeviceBackend disk = via.isPresent() ? via.get().checked() : BlockDeviceBackend.best();
-    NodeDiscovery found = nodes(array, console);
+    DiscoveredNodes found = nodes(array, console);
     if (directory.isPresent()) {
       Files.createDirectories(directory.get());
     }
@@ -169,7 +169,7 @@ public final class AttachCommand extends DiskSubcommand {
     }
     // With --at-boot, this attachment is a trial run. The trial reports errors that the service
     // would retry forever.
-    AttachmentProcess.start(request, notes);
+    AttachmentProcessLauncher.start(request, notes);
     boolean keep = false;
     try {
       if (fileSystem.isPresent()) {
@@ -244,16 +244,16 @@ public final class AttachCommand extends DiskSubcommand {
     return new NodeClient(socket.orElseGet(ControlSocket::defaultClientPath).toAbsolutePath());
   }
 
-  private NodeDiscovery nodes(String array, Console console)
+  private DiscoveredNodes nodes(String array, Console console)
       throws IOException, InterruptedException {
     NbdClientTls tls = diskTls();
     if (nbd.isEmpty()) {
-      NodeDiscovery found = NodeDiscovery.run(this::node, array, patient, console);
-      return tls.equals(NbdClientTls.DEFAULT) ? found : new NodeDiscovery(found.nodes(), tls);
+      DiscoveredNodes found = DiscoveredNodes.run(this::node, array, patient, console);
+      return tls.equals(NbdClientTls.DEFAULT) ? found : new DiscoveredNodes(found.nodes(), tls);
     }
     try {
-      return new NodeDiscovery(
-          nbd.stream().map(address -> NodeDiscovery.uri(address, array)).toList(), tls);
+      return new DiscoveredNodes(
+          nbd.stream().map(address -> DiscoveredNodes.uri(address, array)).toList(), tls);
     } catch (IllegalArgumentException e) {
       throw usage("--nbd: %s", e.getMessage());
     }

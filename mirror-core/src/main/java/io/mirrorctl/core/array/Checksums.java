@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableMap;
-import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
 import java.io.IOException;
 import java.util.Optional;
@@ -37,9 +37,9 @@ public final class Checksums {
       ImmutableMap<String, Long> wrongBlocks,
       long unresolvedBlocks) {}
 
-  private final ArrayChecksums checksums;
+  private final ArrayChecksumManager checksums;
 
-  Checksums(ArrayChecksums checksums) {
+  Checksums(ArrayChecksumManager checksums) {
     this.checksums = checksums;
   }
 

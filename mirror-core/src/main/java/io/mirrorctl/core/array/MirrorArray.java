@@ -9,9 +9,8 @@ import io.mirrorctl.core.array.internal.atomic.AtomicWriteCrashRecovery;
 import io.mirrorctl.core.array.internal.atomic.AtomicWrites;
 import io.mirrorctl.core.array.internal.atomic.DeadNodeAtomicWriteReplayer;
 import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
-import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
-import io.mirrorctl.core.array.internal.integrity.ChecksumResyncIoGuard;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystemFactory;
 import io.mirrorctl.core.array.internal.integrity.DamageLog;
@@ -19,6 +18,7 @@ import io.mirrorctl.core.array.internal.integrity.DamageRecordStorage;
 import io.mirrorctl.core.array.internal.integrity.HoleVerifyingExtentReader;
 import io.mirrorctl.core.array.internal.integrity.MemberRangeBuffers;
 import io.mirrorctl.core.array.internal.integrity.TransientCorruptionDetector;
+import io.mirrorctl.core.array.internal.integrity.UnsyncedBlockGuard;
 import io.mirrorctl.core.array.internal.io.ArrayDevice;
 import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
 import io.mirrorctl.core.array.internal.io.ArrayIoPath;
@@ -105,7 +105,7 @@ public final class MirrorArray implements Closeable {
   final WriteIntentBitmap bitmap;
   final DiskIdentityMonitor expected;
   final ReadMemberSelector readers;
-  final ArrayChecksums checksums;
+  final ArrayChecksumManager checksums;
   final RedoAreaReservation redo;
 
   private final ArrayAccessMode access;
@@ -205,7 +205,7 @@ public final class MirrorArray implements Closeable {
         new ReadRepair(options, unit, members, gate, ranges, writes, bitmap, events, cluster);
     var images = new MemberRangeBuffers.Reader(members, gate, repair, env.io());
     this.checksums =
-        new ArrayChecksums(
+        new ArrayChecksumManager(
             access,
             uuid,
             kind,
@@ -405,8 +405,7 @@ public final class MirrorArray implements Closeable {
     Supplier<Optional<ChecksumSubsystem>> unshared =
         cluster.isShared() ? Optional::empty : checksums::kept;
     var guard =
-        new ChecksumResyncIoGuard(
-            unshared, checksums.reconciler(), members, readers, ranges, bitmap);
+        new UnsyncedBlockGuard(unshared, checksums.reconciler(), members, readers, ranges, bitmap);
     var misreads = new TransientCorruptionDetector(unshared, verifier, checksums.wrongData());
     var extents = new HoleVerifyingExtentReader(members, gate, checksums::kept, cluster.isShared());
     var account =

@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier;
@@ -51,7 +51,7 @@ public final class Scrubbing {
   private final BadBlockRepair badBlocks;
   private final ReadBalancingStrategy policy;
   private final WriteIntentBitmap bitmap;
-  private final ArrayChecksums checksums;
+  private final ArrayChecksumManager checksums;
 
   Scrubbing(
       ReadBalancingStrategy policy,
@@ -62,7 +62,7 @@ public final class Scrubbing {
       WriteIntentBitmap bitmap,
       MemberRangeBuffers.Reader reader,
       BadBlockRepair badBlocks,
-      ArrayChecksums checksums,
+      ArrayChecksumManager checksums,
       ChecksumIoInterceptor requests) {
     this.unit = unit;
     this.ranges = ranges;

@@ -1,6 +1,6 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
@@ -42,7 +42,7 @@ public final class SyncWork {
   private final MemberWriteDispatcher writes;
   private final ResyncRangeCopier copy;
   private final BitmapSlotStorage storage;
-  private final ArrayChecksums checksums;
+  private final ArrayChecksumManager checksums;
   private final WriteIntentBitmap bitmap;
   private final ClusterPort cluster;
 
@@ -55,7 +55,7 @@ public final class SyncWork {
       BitmapSlotStorage storage,
       ClusterPort cluster,
       ResyncRangeCopier copy,
-      ArrayChecksums checksums) {
+      ArrayChecksumManager checksums) {
     this.unit = unit;
     this.syncGate = syncGate;
     this.writes = writes;

@@ -29,14 +29,14 @@ final class IdleBitmapBitCleaner {
   private final PersistedBitmapSlot slot;
   private final BitmapChunkCounterTable counters;
   private final BitmapStorage storage;
-  private final RollbackDetectionScheduler trail;
+  private final RollbackCounterWriteScheduler trail;
 
   IdleBitmapBitCleaner(
       ReentrantLock lock,
       PersistedBitmapSlot slot,
       BitmapChunkCounterTable counters,
       BitmapStorage storage,
-      RollbackDetectionScheduler trail) {
+      RollbackCounterWriteScheduler trail) {
     this.lock = lock;
     this.slot = slot;
     this.counters = counters;

@@ -63,15 +63,15 @@ public final class WriteIntentBitmap {
    * The chunks that have writes with an unknown outcome; see {@link #hasUntrackedWrites}. A chunk's
    * flag is set before the chunk is marked as needing a copy.
    */
-  private final ChunkFlags untracked = new ChunkFlags();
+  private final PendingCopyChunkSet untracked = new PendingCopyChunkSet();
 
   /** The chunks that were at the end of the array when it grew, and are therefore partly new. */
-  private final ChunkFlags extended = new ChunkFlags();
+  private final PendingCopyChunkSet extended = new PendingCopyChunkSet();
 
   private final BitmapChunkCounterTable counters;
   private final PersistedBitmapSlot slot;
   private final ChunkWriteTracker writes;
-  private final RollbackDetectionScheduler traceScheduler;
+  private final RollbackCounterWriteScheduler traceScheduler;
   private final IdleBitmapBitCleaner sweep;
   private volatile BitmapGeometry geometry;
 
@@ -94,7 +94,7 @@ public final class WriteIntentBitmap {
             counters,
             slot,
             new SequentialWritePredictor(lock, counters, slot, geometry.chunkBytes()));
-    traceScheduler = new RollbackDetectionScheduler(lock, slot, env.ticker());
+    traceScheduler = new RollbackCounterWriteScheduler(lock, slot, env.ticker());
     sweep = new IdleBitmapBitCleaner(lock, slot, counters, storage, traceScheduler);
   }
 

@@ -46,7 +46,7 @@ final class AioBatch implements Batch {
 
   private final AioEngine submissions;
   private final boolean acceptsBlockingRequests;
-  private final Syscall kernel = new Syscall();
+  private final AioSystemCalls kernel = new AioSystemCalls();
   private final MemorySegment blocks;
   private final MemorySegment pointers;
   private final BooleanSupplier[] permissions = new BooleanSupplier[MAX_REQUESTS];

@@ -24,7 +24,7 @@ final class AioContext {
 
   private final long id;
   private final int requests;
-  private final Syscall kernel = new Syscall();
+  private final AioSystemCalls kernel = new AioSystemCalls();
   private final MemorySegment events;
   private final MemorySegment timeout;
 
@@ -63,12 +63,12 @@ final class AioContext {
     this.events = arena.allocate((long) EVENT_BYTES * requests, 64);
     this.timeout = arena.allocate(16, 8);
     MemorySegment place = arena.allocate(8, 8);
-    long result = kernel.call(Syscall.IO_SETUP, requests, place.address(), 0);
+    long result = kernel.call(AioSystemCalls.IO_SETUP, requests, place.address(), 0);
     checkResult(result, "io_setup");
     this.id = place.get(LONG, 0);
     try { // A container may allow one system call and deny another.
-      checkResult(kernel.call(Syscall.IO_SUBMIT, id, 0, 0), "io_submit");
-      checkResult(kernel.call(Syscall.IO_GETEVENTS, id, 0, 0), "io_getevents");
+      checkResult(kernel.call(AioSystemCalls.IO_SUBMIT, id, 0, 0), "io_submit");
+      checkResult(kernel.call(AioSystemCalls.IO_GETEVENTS, id, 0, 0), "io_getevents");
     } catch (DeviceException e) {
       destroy();
       throw e;
@@ -107,8 +107,8 @@ final class AioContext {
    * @return the number of accepted requests, or the negated errno, which applies only to the first
    *     request
    */
-  long submit(Syscall with, int count, long pointers) {
-    long taken = with.call(Syscall.IO_SUBMIT, id, count, pointers);
+  long submit(AioSystemCalls with, int count, long pointers) {
+    long taken = with.call(AioSystemCalls.IO_SUBMIT, id, count, pointers);
     if (taken > 0) {
       inFlight.addAndGet((int) taken);
     }
@@ -129,7 +129,8 @@ final class AioContext {
       long limit = nanos > 0 ? timeout.address() : 0;
       int count =
           (int)
-              kernel.call(Syscall.IO_GETEVENTS, id, atLeast, requests, events.address(), limit, 0);
+              kernel.call(
+                  AioSystemCalls.IO_GETEVENTS, id, atLeast, requests, events.address(), limit, 0);
       if (count > 0) {
         inFlight.addAndGet(-count);
         fetched = count;
@@ -197,7 +198,7 @@ final class AioContext {
 
   /** Destroys the context and ends all waits for completions. No request may be in flight. */
   void destroy() {
-    long _ = new Syscall().call(Syscall.IO_DESTROY, id, 0, 0);
+    long _ = new AioSystemCalls().call(AioSystemCalls.IO_DESTROY, id, 0, 0);
   }
 
   /**

@@ -81,7 +81,7 @@ public abstract class DelegatingBlockDevice implements VolatileCacheDevice {
   }
 
   @Override
-  public void onShutdown(ShutdownListener listener) {
+  public void onShutdown(DiskServerShutdownListener listener) {
     if (device instanceof VolatileCacheDevice disk) {
       disk.onShutdown(listener);
     }

@@ -74,8 +74,10 @@ final class DevicePathVerifier {
     return magic == TMPFS_MAGIC || magic == RAMFS_MAGIC;
   }
 
-  Optional<FileSpace> space() throws IOException {
-    return opened.isRegularFile() && !readOnly ? FileSpace.of(path, opened) : Optional.empty();
+  Optional<SparseFileSpaceUsage> space() throws IOException {
+    return opened.isRegularFile() && !readOnly
+        ? SparseFileSpaceUsage.of(path, opened)
+        : Optional.empty();
   }
 
   private boolean isPermitted() {

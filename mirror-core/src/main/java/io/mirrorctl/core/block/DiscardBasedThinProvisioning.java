@@ -31,7 +31,7 @@ final class DiscardBasedThinProvisioning implements ThinProvisioningOperations {
 
   private static final MemorySegment ZEROES = Arena.global().allocate(PIECE).asReadOnly();
 
-  private final BlockDeviceDiscardAndZeroing disk;
+  private final BlockDeviceThinProvisioning disk;
   private final BooleanSupplier readsZeroes;
   private final Trim trim;
 
@@ -49,7 +49,7 @@ final class DiscardBasedThinProvisioning implements ThinProvisioningOperations {
    *     the future
    */
   DiscardBasedThinProvisioning(
-      BlockDeviceDiscardAndZeroing disk, BooleanSupplier readsZeroes, Trim trim) {
+      BlockDeviceThinProvisioning disk, BooleanSupplier readsZeroes, Trim trim) {
     this.disk = disk;
     this.readsZeroes = readsZeroes;
     this.trim = trim;

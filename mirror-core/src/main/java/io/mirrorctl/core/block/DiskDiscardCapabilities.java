@@ -15,7 +15,7 @@ import java.util.stream.Stream;
  * only if every member can zero a range without physically writing zeroes ({@link
  * DeviceFeature#DISCARD_ZEROES}). A device can zero ranges without writing if {@link #givesBack} is
  * true. SATA SSDs and thin volumes may skip parts of a trimmed range. If one of these devices
- * promises to return zeroes, {@link BlockDeviceDiscardAndZeroing} handles it with {@link
+ * promises to return zeroes, {@link BlockDeviceThinProvisioning} handles it with {@link
  * DiscardBasedThinProvisioning}. The command {@code mirrorctl help trim} shows users the conditions
  * for trim support.
  *

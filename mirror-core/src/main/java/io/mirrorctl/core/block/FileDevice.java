@@ -98,8 +98,8 @@ public final class FileDevice implements KernelDisk {
     this.inMemory = openedPath.isInMemory();
     this.allocation =
         file.status().isBlockDevice()
-            ? BlockDeviceDiscardAndZeroing.of(file.status(), access, this)
-            : new FileSpaceAllocator(name, file, !readOnly);
+            ? BlockDeviceThinProvisioning.of(file.status(), access, this)
+            : new FileThinProvisioning(name, file, !readOnly);
     Set<DeviceFeature> found = EnumSet.noneOf(DeviceFeature.class);
     if (readOnly) {
       found.add(DeviceFeature.READ_ONLY);
@@ -177,7 +177,7 @@ public final class FileDevice implements KernelDisk {
   }
 
   /** Measures the space of a writable regular file. This can block on the file system. */
-  public Optional<FileSpace> space() throws IOException {
+  public Optional<SparseFileSpaceUsage> space() throws IOException {
     return openedPath.space();
   }
 

@@ -59,7 +59,7 @@ public final class ReservationFencedDisk implements FenceableDevice {
   private final KernelDisk disk;
   private final DiskReservations reservations;
   private final Env env;
-  private final UndeliveredNodeFenceRequests owed = new UndeliveredNodeFenceRequests();
+  private final PendingFenceRequests owed = new PendingFenceRequests();
   private final ReentrantLock commandLock = new ReentrantLock();
   private final Set<DeviceFeature> features;
 

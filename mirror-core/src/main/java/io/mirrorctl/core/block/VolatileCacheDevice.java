@@ -84,5 +84,5 @@ public interface VolatileCacheDevice extends BlockDevice {
   void acknowledgeLoss();
 
   /** Sets the listener for shutdown announcements. Only disk servers announce a shutdown. */
-  default void onShutdown(ShutdownListener listener) {}
+  default void onShutdown(DiskServerShutdownListener listener) {}
 }

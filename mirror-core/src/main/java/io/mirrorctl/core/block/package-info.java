@@ -21,32 +21,32 @@
  *       {@code AioRequestTable}. A {@code DefaultIoBatch} does not use the kernel.
  *   <li><b>Local files and disks.</b> {@code FileDevice} accesses an {@code OpenDeviceFile} through
  *       its {@code RefCountedDescriptor} and {@code BlockingFileIo}. {@code FileStatus} describes
- *       the file, {@code TruncationDetector} detects truncation, and {@code FileSpace} describes
- *       the file's space. {@code DevicePathVerifier} checks that the path still leads to the file,
- *       and {@code DiskPathCheckCache} holds the result.
+ *       the file, {@code TruncationDetector} detects truncation, and {@code SparseFileSpaceUsage}
+ *       describes the file's space. {@code DevicePathVerifier} checks that the path still leads to
+ *       the file, and {@code DiskPathCheckCache} holds the result.
  *   <li><b>Mutual exclusion.</b> {@code FileLocks} enforces the {@code DeviceAccess}. {@code
  *       DeviceUserFinder} and {@code FileLockHolderFinder} identify the other users.
  *   <li><b>Trim and zeroing.</b> A {@code ThinProvisioningOperations} is a {@code
- *       FileSpaceAllocator}, {@code BlockDeviceDiscardAndZeroing} or {@code
+ *       FileThinProvisioning}, {@code BlockDeviceThinProvisioning} or {@code
  *       DiscardBasedThinProvisioning}. {@code DiskDiscardCapabilities}, {@code ThinVolumeDetector},
  *       {@code DeviceMapperDevice} and {@code SgIoQuerySender} determine which allocation applies.
- *   <li><b>Remote disks.</b> {@code VolatileCacheDevice}, with {@code ShutdownListener}, {@code
- *       DiskServerSessionRecovery} and {@code LostSession}. A {@code DelegatingBlockDevice}
+ *   <li><b>Remote disks.</b> {@code VolatileCacheDevice}, with {@code DiskServerShutdownListener},
+ *       {@code DiskServerSessionRecovery} and {@code LostSession}. A {@code DelegatingBlockDevice}
  *       forwards these operations.
  *   <li><b>The lease of a node.</b> {@code LeasedDevice} checks the {@code IoLease} for each
  *       request, and {@code LeaseCheckedWrite} checks the lease for each step of a request.
- *   <li><b>Fencing.</b> {@code FenceableDevice} and {@code UndeliveredNodeFenceRequests}. {@code
+ *   <li><b>Fencing.</b> {@code FenceableDevice} and {@code PendingFenceRequests}. {@code
  *       ReservationFencedDisk} fences a node by its {@code ReservationKey}; {@code
  *       DiskReservations}, {@code ScsiReservationKeyReader} and {@code NvmeReservationKeys} issue
  *       the {@code DiskCalls} to a {@code KernelDisk}.
  *   <li><b>Support for servers.</b> {@code ClientLivenessLease}, {@code LostWriteReporter} and
  *       {@code SharedRanges}.
- *   <li><b>Linux bindings.</b> {@code Libc}, {@code Syscall} and {@code Errno}. {@code Blkid}
- *       identifies the contents of a {@code PartialDiskImage}.
+ *   <li><b>Linux bindings.</b> {@code Libc}, {@code AioSystemCalls} and {@code Errno}. {@code
+ *       Blkid} identifies the contents of a {@code PartialDiskImage}.
  *   <li><b>Utilities.</b> {@code SizeLimitedFileIo}, {@code PreallocatedFile}, {@code LockFile} and
  *       {@code ShellQuoter}.
  *   <li><b>Embedding.</b> {@code DeviceChannel} connects a device to Java I/O, and {@code
- *       SparseFile} prepares a new disk file.
+ *       SparseFileInitializer} prepares a new disk file.
  * </ul>
  */
 package io.mirrorctl.core.block;

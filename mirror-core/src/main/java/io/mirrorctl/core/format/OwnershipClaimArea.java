@@ -108,7 +108,7 @@ public record OwnershipClaimArea(long startSector, int slots) {
   }
 
   /** Writes a block to the location of its slot. */
-  public void write(BlockDevice device, OwnershipClaimBlock block, Set<WriteOption> options)
+  public void write(BlockDevice device, OwnershipRecord block, Set<WriteOption> options)
       throws IOException {
     ByteBuffer bytes = AlignedBuffers.shared().acquire(BLOCK_BYTES);
     try {

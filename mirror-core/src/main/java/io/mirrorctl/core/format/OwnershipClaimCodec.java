@@ -5,7 +5,7 @@ import static io.mirrorctl.core.format.MetadataBlockHeader.AT_CHECKSUM;
 import static io.mirrorctl.core.format.MetadataBlockHeader.AT_VERSION;
 import static io.mirrorctl.core.format.MetadataBlockHeader.VERSION;
 
-import io.mirrorctl.core.format.OwnershipClaimBlock.State;
+import io.mirrorctl.core.format.OwnershipRecord.State;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
@@ -71,17 +71,16 @@ public final class OwnershipClaimCodec {
     if (state != HELD && state != RELEASED) {
       return corrupt("state", "1 or 2", Integer.toUnsignedString(state));
     }
-    if (interval < OwnershipClaimBlock.MIN_INTERVAL_MILLIS
-        || interval > OwnershipClaimBlock.MAX_INTERVAL_MILLIS) {
+    if (interval < OwnershipRecord.MIN_INTERVAL_MILLIS
+        || interval > OwnershipRecord.MAX_INTERVAL_MILLIS) {
       return corrupt(
           "interval",
           "%d to %d ms"
-              .formatted(
-                  OwnershipClaimBlock.MIN_INTERVAL_MILLIS, OwnershipClaimBlock.MAX_INTERVAL_MILLIS),
+              .formatted(OwnershipRecord.MIN_INTERVAL_MILLIS, OwnershipRecord.MAX_INTERVAL_MILLIS),
           Integer.toUnsignedString(interval));
     }
     return new OwnershipClaimReadResult.Valid(
-        new OwnershipClaimBlock(
+        new OwnershipRecord(
             MdUuid.at(b, AT_ARRAY),
             slot,
             new ArrayOwnerIdentity(
@@ -100,7 +99,7 @@ public final class OwnershipClaimCodec {
    * Encodes a block into the buffer, between the buffer's position and its limit. The buffer must
    * have at least {@link #BYTES} bytes remaining.
    */
-  public static void encodeInto(ByteBuffer into, OwnershipClaimBlock block) {
+  public static void encodeInto(ByteBuffer into, OwnershipRecord block) {
     ByteBuffer b = HEADER.begin(into, into.remaining(), block.array());
     MdUuid.put(b, AT_ENSEMBLE, block.owner().ensemble());
     b.putLong(AT_INCARNATION, block.owner().incarnation());

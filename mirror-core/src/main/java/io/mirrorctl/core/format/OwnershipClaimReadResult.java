@@ -4,7 +4,7 @@ package io.mirrorctl.core.format;
 public sealed interface OwnershipClaimReadResult {
 
   /** A block whose fields are all in range. */
-  record Valid(OwnershipClaimBlock block) implements OwnershipClaimReadResult {}
+  record Valid(OwnershipRecord block) implements OwnershipClaimReadResult {}
 
   /**
    * The result for a location to which no claim block was written. The location contains zeroes, or

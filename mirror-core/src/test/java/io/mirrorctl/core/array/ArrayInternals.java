@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
-import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
 import io.mirrorctl.core.array.internal.io.SuspendedWriteRanges;
@@ -65,7 +65,7 @@ public final class ArrayInternals {
     return array.expected;
   }
 
-  public ArrayChecksums checksums() {
+  public ArrayChecksumManager checksums() {
     return array.checksums;
   }
 

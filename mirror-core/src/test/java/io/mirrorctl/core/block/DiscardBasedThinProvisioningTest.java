@@ -21,8 +21,8 @@ import org.junit.jupiter.api.io.TempDir;
 class DiscardBasedThinProvisioningTest {
   private static final int BYTES = 5 << 18;
   private static final int SECTOR = 512;
-  private static final BlockDeviceDiscardAndZeroing WRITES =
-      new BlockDeviceDiscardAndZeroing(new DiskDiscardCapabilities(false, false, true, false));
+  private static final BlockDeviceThinProvisioning WRITES =
+      new BlockDeviceThinProvisioning(new DiskDiscardCapabilities(false, false, true, false));
 
   @TempDir Path directory;
 
@@ -113,7 +113,7 @@ class DiscardBasedThinProvisioningTest {
   @Test
   void onlyAnExclusiveUserTrimsTheDisk() {
     var queue = new DiskDiscardCapabilities(false, false, true, false);
-    assertThat(BlockDeviceDiscardAndZeroing.of(queue, new DeviceAccess.Exclusive(), () -> true))
+    assertThat(BlockDeviceThinProvisioning.of(queue, new DeviceAccess.Exclusive(), () -> true))
         .isInstanceOf(DiscardBasedThinProvisioning.class);
     for (DeviceAccess access :
         List.of(new DeviceAccess.SharedBy("lab/vol"), new DeviceAccess.ReadOnly())) {
@@ -121,8 +121,8 @@ class DiscardBasedThinProvisioningTest {
           () -> {
             throw new AssertionError("the disk was asked");
           };
-      assertThat(BlockDeviceDiscardAndZeroing.of(queue, access, unasked))
-          .isInstanceOf(BlockDeviceDiscardAndZeroing.class);
+      assertThat(BlockDeviceThinProvisioning.of(queue, access, unasked))
+          .isInstanceOf(BlockDeviceThinProvisioning.class);
     }
   }
 }

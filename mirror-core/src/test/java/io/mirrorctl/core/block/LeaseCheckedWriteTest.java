@@ -145,7 +145,7 @@ class LeaseCheckedWriteTest {
   void zeroesThatTheKernelMayHaveToWriteAreAlsoSplit() throws Exception {
     Path file = Files.write(directory.resolve("disk"), filled());
     var disk =
-        new BlockDeviceDiscardAndZeroing(new DiskDiscardCapabilities(false, false, false, false));
+        new BlockDeviceThinProvisioning(new DiskDiscardCapabilities(false, false, false, false));
     int fd = Libc.open(file, Libc.O_RDWR);
     try {
       var change = new LeaseCheckedWrite(new Lease(file, false));

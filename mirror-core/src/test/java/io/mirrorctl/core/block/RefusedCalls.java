@@ -18,9 +18,9 @@ public final class RefusedCalls {
   private static final int SECCOMP = ARM ? 277 : 317;
   private static final Map<String, Integer> NUMBERS =
       Map.of(
-          "io_setup", Syscall.IO_SETUP,
-          "io_submit", Syscall.IO_SUBMIT,
-          "io_getevents", Syscall.IO_GETEVENTS);
+          "io_setup", AioSystemCalls.IO_SETUP,
+          "io_submit", AioSystemCalls.IO_SUBMIT,
+          "io_getevents", AioSystemCalls.IO_GETEVENTS);
 
   // Constants from linux/prctl.h, linux/seccomp.h and linux/filter.h
   private static final int NO_NEW_PRIVILEGES = 38;
@@ -70,7 +70,7 @@ public final class RefusedCalls {
   }
 
   private static void call(int number, long a, long b, long c) {
-    long result = new Syscall().call(number, a, b, c);
+    long result = new AioSystemCalls().call(number, a, b, c);
     if (result != 0) {
       throw new AssertionError("system call %d: %d".formatted(number, result));
     }

@@ -83,7 +83,7 @@ class FormatFuzzTest {
 
   private static void readClaim(ByteBuffer block) {
     OwnershipClaimReadResult read = OwnershipClaimCodec.decode(block, 1);
-    if (read instanceof OwnershipClaimReadResult.Valid(OwnershipClaimBlock claim)) {
+    if (read instanceof OwnershipClaimReadResult.Valid(OwnershipRecord claim)) {
       ByteBuffer written = ByteBuffer.allocate(PAGE);
       OwnershipClaimCodec.encodeInto(written, claim);
       assertThat(OwnershipClaimCodec.decode(written, 1)).isEqualTo(read);

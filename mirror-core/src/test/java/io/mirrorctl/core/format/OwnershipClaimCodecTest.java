@@ -2,7 +2,7 @@ package io.mirrorctl.core.format;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.format.OwnershipClaimBlock.State;
+import io.mirrorctl.core.format.OwnershipRecord.State;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.nio.charset.StandardCharsets;
@@ -13,8 +13,8 @@ import org.junit.jupiter.api.Test;
 class OwnershipClaimCodecTest {
   private static final UUID ENSEMBLE = UUID.fromString("00112233-4455-6677-8899-aabbccddeeff");
 
-  private static OwnershipClaimBlock block(String cluster, String node) {
-    return new OwnershipClaimBlock(
+  private static OwnershipRecord block(String cluster, String node) {
+    return new OwnershipRecord(
         Samples.ARRAY,
         3,
         ArrayOwnerIdentity.ofCluster(ENSEMBLE, cluster, node, 17),
@@ -25,7 +25,7 @@ class OwnershipClaimCodecTest {
         1_795_162_112_345L);
   }
 
-  private static ByteBuffer encoded(OwnershipClaimBlock block) {
+  private static ByteBuffer encoded(OwnershipRecord block) {
     ByteBuffer bytes =
         ByteBuffer.allocate(OwnershipClaimArea.BLOCK_BYTES).order(ByteOrder.LITTLE_ENDIAN);
     for (int i = 0; i < bytes.capacity(); i++) {
@@ -60,11 +60,11 @@ class OwnershipClaimCodecTest {
 
   @Test
   void whatIsWrittenIsReadBack() {
-    for (OwnershipClaimBlock block :
-        new OwnershipClaimBlock[] {
+    for (OwnershipRecord block :
+        new OwnershipRecord[] {
           block("c", "n1"),
           block("", ""),
-          new OwnershipClaimBlock(
+          new OwnershipRecord(
               ENSEMBLE, 255, ArrayOwnerIdentity.alone(ENSEMBLE, "h"), State.RELEASED, 0, 100, -1, 0)
         }) {
       assertThat(OwnershipClaimCodec.decode(encoded(block), block.slot()))

@@ -16,11 +16,11 @@ import org.jspecify.annotations.Nullable;
  * late to delay the withdrawal or to submit a new request ahead of it.
  */
 final class WithdrawableFuture<T> extends CompletableFuture<T> {
-  private final Callbacks callbacks;
+  private final CallbackExecutor callbacks;
   private final Runnable withdraw;
   private final AtomicBoolean decided = new AtomicBoolean();
 
-  WithdrawableFuture(Callbacks callbacks, Runnable withdraw) {
+  WithdrawableFuture(CallbackExecutor callbacks, Runnable withdraw) {
     this.callbacks = callbacks;
     this.withdraw = withdraw;
   }

@@ -28,7 +28,7 @@ import java.util.concurrent.CompletableFuture;
  * <p>Threading: may be called from any thread except the event loop. The methods that throw checked
  * exceptions block.
  */
-final class BitmapSlotLocks implements ArrayChangeClusterLock.Others {
+final class BitmapSlotLocks implements ArrayTokenLock.Others {
   private final Lockspace lockspace;
   private final Map<Integer, Lock> locks = new HashMap<>();
   private volatile Snapshot seen = new Snapshot(Map.of(), Set.of());

@@ -62,7 +62,7 @@ public final class ClusterArray implements Mirror {
       SyncThread sync,
       LockspaceChannel channel,
       BitmapSlotLocks slots,
-      ArrayChangeClusterLock token,
+      ArrayTokenLock token,
       MemberChangeCoordinator changes,
       DiskPathFailureDiagnoser looks,
       ClusterResyncPermitIssuer turns,
@@ -306,7 +306,7 @@ public final class ClusterArray implements Mirror {
     quiesce("is stopped");
     IOException failure;
     boolean clean;
-    try (ArrayChangeClusterLock.Held held = parts.token().take()) {
+    try (ArrayTokenLock.Held held = parts.token().take()) {
       parts.changes().settleIfInterrupted(held);
       failure = closeArray();
       clean =

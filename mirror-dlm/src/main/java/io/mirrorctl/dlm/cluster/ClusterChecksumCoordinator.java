@@ -41,7 +41,7 @@ final class ClusterChecksumCoordinator {
 
   private final Lockspace lockspace;
   private final BitmapSlotLocks slots;
-  private final ArrayChangeClusterLock token;
+  private final ArrayTokenLock token;
   private final MemberChangeCoordinator changes;
   private final ArrayMessageHandler inbox;
   private final Env env;
@@ -58,7 +58,7 @@ final class ClusterChecksumCoordinator {
   ClusterChecksumCoordinator(
       Lockspace lockspace,
       BitmapSlotLocks slots,
-      ArrayChangeClusterLock token,
+      ArrayTokenLock token,
       MemberChangeCoordinator changes,
       ArrayMessageHandler inbox,
       Env env) {
@@ -94,7 +94,7 @@ final class ClusterChecksumCoordinator {
    * ClusterPort#writtenBlocks}.
    */
   Optional<BitSet> writtenBlocks(int slot, long first, int count) throws IOException {
-    try (ArrayChangeClusterLock.Held held = token.take()) {
+    try (ArrayTokenLock.Held held = token.take()) {
       var written = new BitSet();
       for (int at = 0; at < count; ) {
         int asked = Math.min(count - at, ChecksumMessages.MAX_BLOCKS);
@@ -135,7 +135,7 @@ final class ClusterChecksumCoordinator {
   }
 
   private boolean tryChange(long neededSectors, ClusterPort.Work work) throws IOException {
-    try (ArrayChangeClusterLock.Held held = token.take()) {
+    try (ArrayTokenLock.Held held = token.take()) {
       changes.settleIfInterrupted(held);
       if (!allMembersListen(held)) {
         return false;
@@ -161,7 +161,7 @@ final class ClusterChecksumCoordinator {
    * Returns whether all members of the lockspace receive proposals. A newly joined node receives no
    * proposals until it has held the {@code token} lock once.
    */
-  private boolean allMembersListen(ArrayChangeClusterLock.Held held) throws IOException {
+  private boolean allMembersListen(ArrayTokenLock.Held held) throws IOException {
     var _ = Await.done(lockspace.catchUp(), "reading the nodes of the array");
     return held.others().containsAll(slots.members());
   }

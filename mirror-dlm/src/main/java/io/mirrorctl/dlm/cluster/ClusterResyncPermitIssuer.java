@@ -232,7 +232,7 @@ final class ClusterResyncPermitIssuer {
   }
 
   private void broadcast(ClusterMessage message) throws IOException {
-    var _ = ArrayChangeClusterLock.answers(message, channel.send(message).outcome());
+    var _ = ArrayTokenLock.answers(message, channel.send(message).outcome());
   }
 
   /**

@@ -8,8 +8,8 @@ import io.mirrorctl.core.array.ClusterPort.RedoUse;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.PostLeaseWriteImpact;
 import io.mirrorctl.core.array.PostLeaseWriteRange;
-import io.mirrorctl.core.array.internal.assembly.ArrayIdentity;
 import io.mirrorctl.core.array.internal.assembly.PostLeaseWriteAnalyzer;
+import io.mirrorctl.core.array.internal.assembly.SharedArrayProperties;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.LeasedDevice;
@@ -129,7 +129,7 @@ final class ClusteredArrayJoiner {
   ClusterArray run() throws IOException {
     boolean joined = false;
     try {
-      ArrayIdentity identity = ArrayIdentity.read(probeDevices);
+      SharedArrayProperties identity = SharedArrayProperties.read(probeDevices);
       if (identity.kind() != BitmapKind.CLUSTERED) {
         throw new IOException(
             "%s: the array's bitmap is %s; only an array with a clustered bitmap can be used by several nodes"
@@ -203,7 +203,7 @@ final class ClusteredArrayJoiner {
     }
   }
 
-  private void joinLockspace(ArrayIdentity identity) throws IOException {
+  private void joinLockspace(SharedArrayProperties identity) throws IOException {
     String lockspace = "md-" + identity.uuid();
     var parameters =
         new HashMap<>(
@@ -252,7 +252,7 @@ final class ClusteredArrayJoiner {
         case JoinOutcome.Mismatch mismatch
             when mismatch.parameter().equals(ClusterChecksumCoordinator.SETTING) && mayRetry -> {
           sleepBeforeRetry(); // Another node is changing the checksums, or has just done so.
-          checksums = ArrayIdentity.read(probeDevices).keepsChecksums();
+          checksums = SharedArrayProperties.read(probeDevices).keepsChecksums();
         }
         case JoinOutcome.Mismatch(var parameter, var ours, var theirs) -> {
           String message =
@@ -296,7 +296,7 @@ final class ClusteredArrayJoiner {
   /**
    * Returns the size in bytes of each locked range, or empty if the array does not use range locks.
    */
-  private Optional<Long> rangesOf(ArrayIdentity identity) {
+  private Optional<Long> rangesOf(SharedArrayProperties identity) {
     return switch (coherence) {
       case CLIENTS -> Optional.empty();
       case RANGE_LOCKS -> Optional.of(ClusterRangeLockManager.rangeBytes(identity.sizeBytes()));
@@ -332,7 +332,7 @@ final class ClusteredArrayJoiner {
     Lockspace lockspace = channel.lockspace();
     var slots = new BitmapSlotLocks(lockspace);
     slots.takeOwn();
-    var token = new ArrayChangeClusterLock(channel.channel(), slots);
+    var token = new ArrayTokenLock(channel.channel(), slots);
     var registry = new InSyncDiskRecordStore(node.lockspaces(), uuid, start);
     var changes =
         new MemberChangeCoordinator(token, inbox, paths, registry, node.env(), node::halt);
@@ -367,7 +367,7 @@ final class ClusteredArrayJoiner {
     incoming.fencedBy(fence);
     node.guard(fence);
     ClusterArray array;
-    try (ArrayChangeClusterLock.Held held = token.join()) {
+    try (ArrayTokenLock.Held held = token.join()) {
       BitmapSlotLocks.Snapshot seen = slots.seen();
       fence.fenceEndedIncarnations();
       if (!late.isEmpty()) {
@@ -428,7 +428,7 @@ final class ClusteredArrayJoiner {
    * metadata in memory.
    */
   private void repairMetadata(
-      DlmClusterCoordinator port, BitmapSlotLocks.Snapshot seen, ArrayChangeClusterLock.Held held)
+      DlmClusterCoordinator port, BitmapSlotLocks.Snapshot seen, ArrayTokenLock.Held held)
       throws IOException {
     boolean metadata = port.late().filter(PostLeaseWriteImpact::metadata).isPresent();
     Optional<Integer> first = seen.active().stream().findFirst();

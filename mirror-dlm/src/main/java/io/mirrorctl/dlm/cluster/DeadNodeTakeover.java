@@ -40,7 +40,7 @@ final class DeadNodeTakeover {
 
   private final Lockspace lockspace;
   private final BitmapSlotLocks slots;
-  private final ArrayChangeClusterLock token;
+  private final ArrayTokenLock token;
   private final MemberChangeCoordinator changes;
   private final ArrayMessageHandler inbox;
   private final DiskServerNodeFencer fence;
@@ -58,7 +58,7 @@ final class DeadNodeTakeover {
   DeadNodeTakeover(
       Lockspace lockspace,
       BitmapSlotLocks slots,
-      ArrayChangeClusterLock token,
+      ArrayTokenLock token,
       MemberChangeCoordinator changes,
       ArrayMessageHandler inbox,
       DiskServerNodeFencer fence,
@@ -116,7 +116,7 @@ final class DeadNodeTakeover {
       if (stopped || inbox.control().isEmpty()) {
         return;
       }
-      try (ArrayChangeClusterLock.Held held = token.take()) {
+      try (ArrayTokenLock.Held held = token.take()) {
         Optional<ArrayControl> array = inbox.control();
         if (array.isPresent()) {
           changes.settleIfInterrupted(held);

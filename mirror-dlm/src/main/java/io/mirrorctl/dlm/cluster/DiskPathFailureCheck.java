@@ -162,8 +162,7 @@ final class DiskPathFailureCheck {
    *     abandons the array
    */
   @CanIgnoreReturnValue
-  Set<Integer> check(
-      ArrayChangeClusterLock.Held held, Optional<ArrayControl> array, Set<Integer> suspects)
+  Set<Integer> check(ArrayTokenLock.Held held, Optional<ArrayControl> array, Set<Integer> suspects)
       throws IOException {
     if (!policy.leaves() || held.others().isEmpty()) {
       return Set.of();
@@ -216,11 +215,7 @@ final class DiskPathFailureCheck {
 
   /** Asks the other nodes about a member, and returns whether any node can reach it. */
   private boolean askOtherNodes(
-      ArrayChangeClusterLock.Held held,
-      ArrayControl array,
-      int number,
-      String cause,
-      boolean suspect)
+      ArrayTokenLock.Held held, ArrayControl array, int number, String cause, boolean suspect)
       throws IOException {
     LOG.log(
         Level.WARNING,

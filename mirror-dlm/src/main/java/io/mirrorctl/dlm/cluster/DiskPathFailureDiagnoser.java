@@ -40,7 +40,7 @@ final class DiskPathFailureDiagnoser {
   private static final Reachability REACHED_IMMEDIATELY = new Reachability.Reached(true);
 
   private final BitmapSlotLocks slots;
-  private final ArrayChangeClusterLock token;
+  private final ArrayTokenLock token;
   private final ArrayMessageHandler inbox;
   private final DiskPathFailureCheck paths;
   private final Env env;
@@ -65,7 +65,7 @@ final class DiskPathFailureDiagnoser {
 
   DiskPathFailureDiagnoser(
       BitmapSlotLocks slots,
-      ArrayChangeClusterLock token,
+      ArrayTokenLock token,
       ArrayMessageHandler inbox,
       DiskPathFailureCheck paths,
       Env env) {
@@ -223,7 +223,7 @@ final class DiskPathFailureDiagnoser {
    *     are no other nodes
    */
   private Set<Integer> reachedByNobody(Set<Integer> unreached) throws IOException {
-    try (ArrayChangeClusterLock.Held held = token.takeAlone()) {
+    try (ArrayTokenLock.Held held = token.takeAlone()) {
       return held.others().isEmpty() ? unreached : paths.check(held, inbox.control(), Set.of());
     }
   }

@@ -31,7 +31,7 @@ final class DlmClusterCoordinator implements ClusterPort {
 
   private final Lockspace lockspace;
   private final BitmapSlotLocks slots;
-  private final ArrayChangeClusterLock token;
+  private final ArrayTokenLock token;
   private final PendingTakeoverCounter deaths;
   private final ClusterRedoAreaCoordinator redo;
   private final MemberChangeCoordinator changes;
@@ -55,7 +55,7 @@ final class DlmClusterCoordinator implements ClusterPort {
   DlmClusterCoordinator(
       Lockspace lockspace,
       BitmapSlotLocks slots,
-      ArrayChangeClusterLock token,
+      ArrayTokenLock token,
       PendingTakeoverCounter deaths,
       Runnable takeover,
       MemberChangeCoordinator changes,

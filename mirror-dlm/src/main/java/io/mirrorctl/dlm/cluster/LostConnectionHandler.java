@@ -67,7 +67,7 @@ final class LostConnectionHandler {
       int number, DiskServerSessionRecovery sessions, LostSession session, int slot) {}
 
   private final BitmapSlotLocks slots;
-  private final ArrayChangeClusterLock token;
+  private final ArrayTokenLock token;
   private final ArrayMessageHandler inbox;
   private final DiskPathFailureCheck paths;
   private final Store store;
@@ -77,7 +77,7 @@ final class LostConnectionHandler {
 
   LostConnectionHandler(
       BitmapSlotLocks slots,
-      ArrayChangeClusterLock token,
+      ArrayTokenLock token,
       ArrayMessageHandler inbox,
       DiskPathFailureCheck paths,
       Store store,
@@ -137,7 +137,7 @@ final class LostConnectionHandler {
   }
 
   private void probe(int number, Runnable confirmed) {
-    try (ArrayChangeClusterLock.Held held = token.takeAlone()) {
+    try (ArrayTokenLock.Held held = token.takeAlone()) {
       paths.checkNotLost();
       boolean inUse =
           inbox.control().filter(array -> array.receiving().contains(number)).isPresent();
@@ -175,7 +175,7 @@ final class LostConnectionHandler {
   }
 
   private void askWithToken() throws IOException {
-    try (ArrayChangeClusterLock.Held held = token.takeAlone()) {
+    try (ArrayTokenLock.Held held = token.takeAlone()) {
       paths.checkNotLost();
       Optional<ArrayControl> array = inbox.control();
       if (array.isPresent() && array.get().withAbandonedWrites().isEmpty() && allKnowCut()) {
@@ -202,7 +202,7 @@ final class LostConnectionHandler {
    * Asks the other nodes to terminate all disk server sessions that this node has lost. Returns an
    * empty list if abandoning the array would still force this node to wait for a member.
    */
-  private static List<Confirmed> cutAll(ArrayChangeClusterLock.Held held, ArrayControl array)
+  private static List<Confirmed> cutAll(ArrayTokenLock.Held held, ArrayControl array)
       throws IOException {
     List<Confirmed> all = new ArrayList<>();
     for (int number : array.receiving()) {

@@ -44,7 +44,7 @@ final class MemberChangeCoordinator {
    */
   private static final Duration LIMIT = ClusteredArrayJoiner.ANSWER_LIMIT;
 
-  private final ArrayChangeClusterLock token;
+  private final ArrayTokenLock token;
   private final ArrayMessageHandler inbox;
   private final DiskPathFailureCheck paths;
   private final InSyncDiskRecordStore registry;
@@ -57,7 +57,7 @@ final class MemberChangeCoordinator {
    * @param halt halts this node immediately
    */
   MemberChangeCoordinator(
-      ArrayChangeClusterLock token,
+      ArrayTokenLock token,
       ArrayMessageHandler inbox,
       DiskPathFailureCheck paths,
       InSyncDiskRecordStore registry,
@@ -119,7 +119,7 @@ final class MemberChangeCoordinator {
   }
 
   private void transactWithToken(SetChange change) throws IOException {
-    try (ArrayChangeClusterLock.Held held = token.takeAlone()) {
+    try (ArrayTokenLock.Held held = token.takeAlone()) {
       prepare(held);
       boolean made = false;
       while (!made && !change.isDone() && isPossible(held, change)) {
@@ -136,7 +136,7 @@ final class MemberChangeCoordinator {
    * Prepares a change: checks that this node still uses the array, and recovers any change that a
    * dead node left unfinished.
    */
-  private void prepare(ArrayChangeClusterLock.Held held) throws IOException {
+  private void prepare(ArrayTokenLock.Held held) throws IOException {
     paths.checkNotLost();
     if (inbox.control().isPresent()) {
       settle(held);
@@ -147,8 +147,7 @@ final class MemberChangeCoordinator {
    * Returns whether all nodes can access the incoming disks and agree to remove the departing
    * members.
    */
-  private boolean isPossible(ArrayChangeClusterLock.Held held, SetChange change)
-      throws IOException {
+  private boolean isPossible(ArrayTokenLock.Held held, SetChange change) throws IOException {
     List<Incoming> incoming =
         withTimeout("probing an incoming disk", () -> List.copyOf(change.incoming()));
     if (change.isDone()) {
@@ -177,8 +176,8 @@ final class MemberChangeCoordinator {
   }
 
   /** Returns whether all nodes can resize the array. */
-  private static boolean isPossible(
-      ArrayChangeClusterLock.Held held, SetChange change, BitmapGeometry next) throws IOException {
+  private static boolean isPossible(ArrayTokenLock.Held held, SetChange change, BitmapGeometry next)
+      throws IOException {
     Optional<Delivery.Refused> refused =
         held.propose(new BitmapResize(next.syncSizeSectors(), next.chunkSectors()));
     if (refused.isEmpty()) {
@@ -194,8 +193,8 @@ final class MemberChangeCoordinator {
     return false;
   }
 
-  private static Optional<Delivery.Refused> announce(
-      ArrayChangeClusterLock.Held held, Incoming member) throws IOException {
+  private static Optional<Delivery.Refused> announce(ArrayTokenLock.Held held, Incoming member)
+      throws IOException {
     for (DiskName part : DiskName.of(member.disk())) {
       Optional<Delivery.Refused> refused = held.propose(part);
       if (refused.isPresent()) {
@@ -210,7 +209,7 @@ final class MemberChangeCoordinator {
    * I/O.
    */
   void exclusively(Work work) throws IOException {
-    try (ArrayChangeClusterLock.Held held = token.takeAlone()) {
+    try (ArrayTokenLock.Held held = token.takeAlone()) {
       prepare(held);
       runWithTimeout("writing to an incoming disk", work);
     }
@@ -220,7 +219,7 @@ final class MemberChangeCoordinator {
    * Performs the change of members. Returns false if another member has failed in the meantime, so
    * that the other nodes must first be asked about it.
    */
-  private boolean apply(ArrayChangeClusterLock.Held held, SetChange change) throws IOException {
+  private boolean apply(ArrayTokenLock.Held held, SetChange change) throws IOException {
     runWithTimeout("holding I/O", change::hold);
     if (!change.suspects().isEmpty()) {
       change.resume();
@@ -265,9 +264,7 @@ final class MemberChangeCoordinator {
    * to stay in the array.
    */
   private static void holdOthers(
-      ArrayChangeClusterLock.Held held,
-      Supplier<Hold> message,
-      Consumer<MemberFailureReport> listener)
+      ArrayTokenLock.Held held, Supplier<Hold> message, Consumer<MemberFailureReport> listener)
       throws IOException {
     var known = new HashSet<Integer>();
     boolean news = true;
@@ -282,8 +279,7 @@ final class MemberChangeCoordinator {
    * Agrees on the set of members with the other nodes. If the failing members are the last in-sync
    * members, those members stay in the array, and all nodes must wait until the members respond.
    */
-  private Committed agree(
-      ArrayChangeClusterLock.Held held, ArrayControl array, Set<Integer> failing)
+  private Committed agree(ArrayTokenLock.Held held, ArrayControl array, Set<Integer> failing)
       throws IOException {
     var _ = hold(array, failing, true);
     Optional<Committed> agreed = withTimeout("agreeing on the members", () -> array.agree(failing));
@@ -319,7 +315,7 @@ final class MemberChangeCoordinator {
    * @return the final event count of the superblocks
    */
   private long publish(
-      ArrayChangeClusterLock.Held held, Committed first, Task<Optional<Committed>> conclude)
+      ArrayTokenLock.Held held, Committed first, Task<Optional<Committed>> conclude)
       throws IOException {
     Committed told = first;
     Optional<Committed> next = Optional.of(first);
@@ -333,7 +329,7 @@ final class MemberChangeCoordinator {
   }
 
   /** Recovers a change of members that a dead node left unfinished, if there is one. */
-  void settleIfInterrupted(ArrayChangeClusterLock.Held held) throws IOException {
+  void settleIfInterrupted(ArrayTokenLock.Held held) throws IOException {
     ReentrantLock alone = held.changing();
     alone.lock();
     try {
@@ -343,7 +339,7 @@ final class MemberChangeCoordinator {
     }
   }
 
-  private void settle(ArrayChangeClusterLock.Held held) throws IOException {
+  private void settle(ArrayTokenLock.Held held) throws IOException {
     if (!held.interrupted()) {
       return;
     }

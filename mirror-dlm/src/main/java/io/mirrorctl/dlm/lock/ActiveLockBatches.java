@@ -16,12 +16,12 @@ import java.util.function.Consumer;
  * LockOperationBatch}, a sequence of lock operations.
  */
 final class ActiveLockBatches {
-  private final LockspaceMember member;
+  private final DefaultLockspace member;
   private final Set<LockOperationBatch> runs = new LinkedHashSet<>();
   private Optional<Runnable> whenIdle = Optional.empty();
   private long requests;
 
-  ActiveLockBatches(LockspaceMember member) {
+  ActiveLockBatches(DefaultLockspace member) {
     this.member = member;
   }
 
@@ -37,7 +37,7 @@ final class ActiveLockBatches {
    * Starts a batch of lock operations for a single lock. When the lock is later released, this node
    * may cache it.
    */
-  CompletableFuture<RunOutcome> ask(HeldLock lock, LockRequest request) {
+  CompletableFuture<RunOutcome> ask(DefaultLock lock, LockRequest request) {
     return ask(List.of(new Step(lock, request)), true);
   }
 
@@ -59,7 +59,7 @@ final class ActiveLockBatches {
       }
       List<LockOperationBatch.Work> works = new ArrayList<>();
       for (Step step : steps) {
-        HeldLock lock = (HeldLock) step.lock();
+        DefaultLock lock = (DefaultLock) step.lock();
         works.add(
             new LockOperationBatch.Work(
                 lock,
@@ -74,7 +74,7 @@ final class ActiveLockBatches {
 
   private static void eachLock(List<Step> steps, Consumer<CachedExclusiveLockGrant> action) {
     for (Step step : steps) {
-      if (step.lock() instanceof HeldLock lock) {
+      if (step.lock() instanceof DefaultLock lock) {
         action.accept(lock.kept());
       }
     }
@@ -152,12 +152,12 @@ final class ActiveLockBatches {
   }
 
   private static Optional<LockMode> held(Lock lock) {
-    return lock instanceof HeldLock ours ? ours.mode() : lock.granted();
+    return lock instanceof DefaultLock ours ? ours.mode() : lock.granted();
   }
 
   private Optional<RuntimeException> validationError(Step step, Optional<LockMode> before) {
     String resource = step.lock().resource();
-    if (!(step.lock() instanceof HeldLock lock) || !lock.isOf(member)) {
+    if (!(step.lock() instanceof DefaultLock lock) || !lock.isOf(member)) {
       return Optional.of(
           new IllegalArgumentException(
               "lock %s does not belong to lockspace %s".formatted(resource, member.name())));

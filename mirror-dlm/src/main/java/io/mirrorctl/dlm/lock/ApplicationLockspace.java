@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.dlm.callback.Callbacks;
+import io.mirrorctl.dlm.callback.CallbackExecutor;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
@@ -11,24 +11,24 @@ import java.util.concurrent.CompletableFuture;
  * withdrawn when its future is cancelled or times out.
  */
 public final class ApplicationLockspace implements Lockspace {
-  private final LockspaceMember member;
-  private final Callbacks callbacks;
+  private final DefaultLockspace member;
+  private final CallbackExecutor callbacks;
 
   /** Wraps a lockspace that {@link Lockspace#join} returned. */
-  public ApplicationLockspace(Lockspace joined, Callbacks callbacks) {
-    this.member = (LockspaceMember) joined;
+  public ApplicationLockspace(Lockspace joined, CallbackExecutor callbacks) {
+    this.member = (DefaultLockspace) joined;
     this.callbacks = callbacks;
   }
 
   @Override
   public Lock lock(String resource) {
-    return new ApplicationLock(member, (HeldLock) member.lock(resource), callbacks);
+    return new CallbackDispatchingLock(member, (DefaultLock) member.lock(resource), callbacks);
   }
 
   @Override
   public Lock lock(String resource, BlockingCallback blocking) {
     Lock lock = member.lock(resource, wanted -> callbacks.execute(() -> blocking.blocking(wanted)));
-    return new ApplicationLock(member, (HeldLock) lock, callbacks);
+    return new CallbackDispatchingLock(member, (DefaultLock) lock, callbacks);
   }
 
   @Override
@@ -36,7 +36,7 @@ public final class ApplicationLockspace implements Lockspace {
     List<Step> unwrapped =
         steps.stream()
             .map(step ->
-                step.lock() instanceof ApplicationLock lock
+                step.lock() instanceof CallbackDispatchingLock lock
                     ? new Step(lock.internal(), step.request())
                     : step)
             .toList();

@@ -25,7 +25,7 @@ final class CachedExclusiveLockGrant {
   /** A placeholder for "no version", which never equals a real version of a lock record. */
   private static final long NEVER = Long.MIN_VALUE;
 
-  private final HeldLock lock;
+  private final DefaultLock lock;
 
   /** The ID of the request that last obtained the lock. */
   private long request;
@@ -60,7 +60,7 @@ final class CachedExclusiveLockGrant {
   private long generation;
   private ValueBlock value = ValueBlock.ZERO;
 
-  CachedExclusiveLockGrant(HeldLock lock) {
+  CachedExclusiveLockGrant(DefaultLock lock) {
     this.lock = lock;
   }
 

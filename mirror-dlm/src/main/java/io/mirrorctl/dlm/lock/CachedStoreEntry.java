@@ -28,7 +28,7 @@ final class CachedStoreEntry<T> {
     T decode(Bytes bytes) throws MalformedRecordException;
   }
 
-  private final LockspaceMember member;
+  private final DefaultLockspace member;
   private final String path;
   private final Decoder<T> decoder;
   private final T none;
@@ -47,7 +47,7 @@ final class CachedStoreEntry<T> {
    *
    * @param none the content that is assumed while the entry does not exist
    */
-  CachedStoreEntry(LockspaceMember member, String path, Decoder<T> decoder, T none) {
+  CachedStoreEntry(DefaultLockspace member, String path, Decoder<T> decoder, T none) {
     this.member = member;
     this.path = path;
     this.decoder = decoder;

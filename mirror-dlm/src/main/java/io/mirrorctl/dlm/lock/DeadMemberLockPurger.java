@@ -28,7 +28,7 @@ final class DeadMemberLockPurger {
   /** A value outside the range of versions. */
   private static final long NONE = Long.MIN_VALUE;
 
-  private final LockspaceMember member;
+  private final DefaultLockspace member;
   private final LockspaceViewTracker follower;
   private Optional<Loop.Timer> timer = Optional.empty();
 
@@ -38,7 +38,7 @@ final class DeadMemberLockPurger {
   /** The version of the view for which a freeze or purge is in progress. */
   private long working = NONE;
 
-  DeadMemberLockPurger(LockspaceMember member, LockspaceViewTracker follower) {
+  DeadMemberLockPurger(DefaultLockspace member, LockspaceViewTracker follower) {
     this.member = member;
     this.follower = follower;
   }

@@ -20,14 +20,14 @@ final class LockCache {
   /** The maximum number of cached locks, each of which costs a watch. */
   static final int MAX_CACHED_LOCKS = 1000;
 
-  private final LockspaceMember member;
-  private final Set<HeldLock> kept = new LinkedHashSet<>();
-  private final Set<HeldLock> due = new LinkedHashSet<>();
+  private final DefaultLockspace member;
+  private final Set<DefaultLock> kept = new LinkedHashSet<>();
+  private final Set<DefaultLock> due = new LinkedHashSet<>();
   private Optional<Loop.Timer> timer = Optional.empty();
   private boolean begun;
   private boolean committing;
 
-  LockCache(LockspaceMember member) {
+  LockCache(DefaultLockspace member) {
     this.member = member;
   }
 
@@ -40,7 +40,7 @@ final class LockCache {
   }
 
   /** Returns whether the grant for the given request may be cached. */
-  boolean mayKeep(HeldLock lock, LockRequest request) {
+  boolean mayKeep(DefaultLock lock, LockRequest request) {
     CachedStoreEntry<LockRecord> record = lock.record();
     return begun
         && request.mode() == LockMode.EX
@@ -63,7 +63,7 @@ final class LockCache {
   }
 
   /** Evaluates a lock after its record has been reread or its request has completed. */
-  void evaluate(HeldLock lock) {
+  void evaluate(DefaultLock lock) {
     if (!begun || lock.isCommitting()) {
       return; // The commit in flight may release the lock.
     }
@@ -102,13 +102,13 @@ final class LockCache {
    * Removes a lock from the cache. Used when the lock has been closed, or when its record shows
    * that the lock is not cached.
    */
-  void forget(HeldLock lock) {
+  void forget(DefaultLock lock) {
     lock.kept().close();
     kept.remove(lock);
     due.remove(lock);
   }
 
-  private void giveBackIfKept(HeldLock lock) {
+  private void giveBackIfKept(DefaultLock lock) {
     if (lock.isKept()) {
       giveBack(lock);
     }
@@ -131,7 +131,7 @@ final class LockCache {
    * note needs a commit, so that other nodes see every value and every note. The commit also keeps
    * the value valid if a node releases the lock and then dies.
    */
-  private boolean mayOpen(HeldLock lock, LockRecord record) {
+  private boolean mayOpen(DefaultLock lock, LockRecord record) {
     boolean plain =
         record.value().content().equals(ValueBlock.ZERO.content())
             && record.entries().stream().map(Entry::note).allMatch(note -> note.size() == 0);
@@ -159,7 +159,7 @@ final class LockCache {
   /** Gives back the cached locks that have not been used for a while. */
   private void evictIdleLocks() {
     timer = Optional.empty();
-    for (HeldLock lock : List.copyOf(kept)) {
+    for (DefaultLock lock : List.copyOf(kept)) {
       if (!lock.kept().isIn(lock.record().content())) {
         forget(lock);
       } else if (lock.kept().isIdle()) {
@@ -171,7 +171,7 @@ final class LockCache {
     }
   }
 
-  private void giveBack(HeldLock lock) {
+  private void giveBack(DefaultLock lock) {
     due.add(lock);
     if (!committing) {
       committing = true;
@@ -181,7 +181,7 @@ final class LockCache {
 
   private void commit() {
     List<LockOperationBatch.Work> works = new ArrayList<>();
-    for (HeldLock lock : List.copyOf(due)) {
+    for (DefaultLock lock : List.copyOf(due)) {
       if (works.size() < LockOperationBatch.MAX_RECORDS_PER_COMMIT) {
         due.remove(lock);
         lock.kept().close();

@@ -16,21 +16,21 @@ import java.util.Optional;
  * node currently knows them.
  */
 final class LockCommitPlan {
-  private final LockspaceMember member;
-  private final Map<HeldLock, LockRecord> changed = new LinkedHashMap<>();
-  private final Map<HeldLock, LockOperationBatch.Work> lastWork = new LinkedHashMap<>();
+  private final DefaultLockspace member;
+  private final Map<DefaultLock, LockRecord> changed = new LinkedHashMap<>();
+  private final Map<DefaultLock, LockOperationBatch.Work> lastWork = new LinkedHashMap<>();
   private final List<Grant> grants = new ArrayList<>();
 
   /**
    * The lock whose request is refused. The commit checks the version of that lock's record, so that
    * a refusal is never based only on cached state.
    */
-  private Optional<HeldLock> refused = Optional.empty();
+  private Optional<DefaultLock> refused = Optional.empty();
 
   private LockGrantRules.Outcome last = LockGrantRules.Outcome.GRANTED;
   private Bytes noteBefore = Bytes.EMPTY;
 
-  LockCommitPlan(LockspaceMember member, List<LockOperationBatch.Work> works) {
+  LockCommitPlan(DefaultLockspace member, List<LockOperationBatch.Work> works) {
     this.member = member;
     for (LockOperationBatch.Work work : works) {
       if (last != LockGrantRules.Outcome.GRANTED) {
@@ -43,7 +43,7 @@ final class LockCommitPlan {
   }
 
   private void add(LockOperationBatch.Work work) {
-    HeldLock lock = work.lock();
+    DefaultLock lock = work.lock();
     LockRecord before =
         changed.containsKey(lock) ? changed.get(lock) : lock.recordWithoutCachedGrant();
     LockGrantRules.Result result = apply(before, work, work.op());
@@ -82,7 +82,7 @@ final class LockCommitPlan {
    * Builds this member's {@link Grant} from the lock record, including the value block and the
    * notes of the other owners.
    */
-  static Grant grant(LockRecord record, int version, LockspaceMember member) {
+  static Grant grant(LockRecord record, int version, DefaultLockspace member) {
     LockOwner owner = member.owner();
     LockMode mode = record.of(owner).orElseThrow().state().heldMode().orElseThrow();
     Map<Integer, Bytes> notes = new HashMap<>();
@@ -111,11 +111,11 @@ final class LockCommitPlan {
     return noteBefore;
   }
 
-  Iterable<HeldLock> locks() {
+  Iterable<DefaultLock> locks() {
     return changed.keySet();
   }
 
-  boolean changes(HeldLock lock) {
+  boolean changes(DefaultLock lock) {
     return changed.containsKey(lock);
   }
 
@@ -189,7 +189,7 @@ final class LockCommitPlan {
     if (lastWork.isEmpty()) {
       return false;
     }
-    Map.Entry<HeldLock, LockOperationBatch.Work> one = lastWork.entrySet().iterator().next();
+    Map.Entry<DefaultLock, LockOperationBatch.Work> one = lastWork.entrySet().iterator().next();
     Optional<Entry> entry = one.getKey().record().content().of(member.owner());
     return switch (one.getValue().op()) {
       case LockRecordOperation.Unlock _ -> entry.isEmpty();

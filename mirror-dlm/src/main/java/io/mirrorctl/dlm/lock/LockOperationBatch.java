@@ -40,11 +40,11 @@ final class LockOperationBatch {
    *
    * @param id an ID that increases with every operation of this member
    */
-  record Work(HeldLock lock, LockRecordOperation op, long id) {}
+  record Work(DefaultLock lock, LockRecordOperation op, long id) {}
 
-  private final LockspaceMember member;
+  private final DefaultLockspace member;
   private final List<Work> works;
-  private final Set<HeldLock> locks = new LinkedHashSet<>();
+  private final Set<DefaultLock> locks = new LinkedHashSet<>();
   private final List<Grant> grants = new ArrayList<>();
   private final CompletableFuture<RunOutcome> outcome = new CompletableFuture<>();
   private Optional<LockCommitPlan> committing = Optional.empty();
@@ -61,7 +61,7 @@ final class LockOperationBatch {
   private boolean queued;
   private boolean ended;
 
-  LockOperationBatch(LockspaceMember member, List<Work> works) {
+  LockOperationBatch(DefaultLockspace member, List<Work> works) {
     this.member = member;
     this.works = works;
     works.forEach(work -> locks.add(work.lock()));
@@ -72,7 +72,7 @@ final class LockOperationBatch {
     return outcome;
   }
 
-  boolean isCommitting(HeldLock lock) {
+  boolean isCommitting(DefaultLock lock) {
     return committing.isPresent() && committing.get().changes(lock);
   }
 
@@ -81,7 +81,7 @@ final class LockOperationBatch {
   }
 
   /** Returns whether the lock's request is queued, as far as this node knows. */
-  boolean waitsFor(HeldLock lock) {
+  boolean waitsFor(DefaultLock lock) {
     return queued && works.get(next).lock() == lock;
   }
 
@@ -136,14 +136,14 @@ final class LockOperationBatch {
     if (ended || committing.isPresent()) {
       return;
     }
-    List<HeldLock> unread =
+    List<DefaultLock> unread =
         nextWorks().stream()
             .map(Work::lock)
             .distinct()
             .filter(lock -> !lock.record().isFresh())
             .toList();
     if (!unread.isEmpty()) {
-      HeldLock.readAll(unread, () -> member.whenReady(this::plan));
+      DefaultLock.readAll(unread, () -> member.whenReady(this::plan));
       return;
     }
     if (unresolved.isPresent()) {
@@ -266,7 +266,7 @@ final class LockOperationBatch {
     } else if (queued && cancel.isPresent() && attempt.last() == LockGrantRules.Outcome.QUEUED) {
       start();
     }
-    attempt.locks().forEach(HeldLock::follow);
+    attempt.locks().forEach(DefaultLock::follow);
     if (queued) {
       works.get(next).lock().follow();
     }
@@ -286,7 +286,7 @@ final class LockOperationBatch {
   }
 
   /** Checks whether a lock's request was granted, after its record has been reread. */
-  void checkGranted(HeldLock lock) {
+  void checkGranted(DefaultLock lock) {
     if (ended || committing.isPresent() || unresolved.isPresent() || !waitsFor(lock)) {
       return;
     }
@@ -320,12 +320,12 @@ final class LockOperationBatch {
     }
     ended = true;
     queued = false;
-    locks.forEach(HeldLock::finish);
+    locks.forEach(DefaultLock::finish);
     member.runs().ended(this);
     if (last instanceof LockOutcome.Released) {
       locks.forEach(member::forget);
     }
     outcome.complete(new RunOutcome(grants, last));
-    locks.forEach(HeldLock::follow);
+    locks.forEach(DefaultLock::follow);
   }
 }

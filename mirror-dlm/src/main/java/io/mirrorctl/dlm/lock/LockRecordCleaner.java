@@ -71,7 +71,7 @@ final class LockRecordCleaner {
   /** The delay before checking again whether all members support deletions. */
   private static final Duration UNSUPPORTED_MEMBER_PAUSE = Duration.ofMinutes(1);
 
-  private final LockspaceMember member;
+  private final DefaultLockspace member;
   private final LockspaceViewTracker follower;
   private final Set<String> unused = new LinkedHashSet<>();
   private final Queue<String> listed = new ArrayDeque<>();
@@ -91,7 +91,7 @@ final class LockRecordCleaner {
   private boolean reservationRequested;
   private boolean recentlyReserved;
 
-  LockRecordCleaner(LockspaceMember member, LockspaceViewTracker follower) {
+  LockRecordCleaner(DefaultLockspace member, LockspaceViewTracker follower) {
     this.member = member;
     this.follower = follower;
   }

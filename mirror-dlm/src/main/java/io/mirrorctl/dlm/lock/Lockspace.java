@@ -46,7 +46,7 @@ public interface Lockspace {
    */
   static CompletableFuture<JoinOutcome> join(
       Node node, String name, LockspaceSettings settings, LockspaceListener listener) {
-    return new LockspaceMember(node, name, settings, listener).join(settings);
+    return new DefaultLockspace(node, name, settings, listener).join(settings);
   }
 
   String name();

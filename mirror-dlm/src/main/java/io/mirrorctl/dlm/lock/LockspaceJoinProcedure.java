@@ -14,7 +14,7 @@ import java.util.OptionalInt;
 final class LockspaceJoinProcedure {
   private static final Duration PURGE_RETRY = Duration.ofMillis(50);
 
-  private final LockspaceMember member;
+  private final DefaultLockspace member;
   private final LockspaceViewTracker follower;
   private final LockspaceSettings settings;
   private final int node;
@@ -28,7 +28,7 @@ final class LockspaceJoinProcedure {
    * @param takesOver whether members take over the slots that are waiting for a takeover
    */
   LockspaceJoinProcedure(
-      LockspaceMember member,
+      DefaultLockspace member,
       LockspaceViewTracker follower,
       LockspaceSettings settings,
       boolean takesOver) {

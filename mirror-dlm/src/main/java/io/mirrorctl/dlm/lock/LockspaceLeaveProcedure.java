@@ -12,11 +12,11 @@ import java.util.Optional;
 final class LockspaceLeaveProcedure {
   private static final int BATCH = 32;
 
-  private final LockspaceMember member;
-  private final List<HeldLock> locks;
+  private final DefaultLockspace member;
+  private final List<DefaultLock> locks;
   private final Runnable done;
 
-  LockspaceLeaveProcedure(LockspaceMember member, List<HeldLock> locks, Runnable done) {
+  LockspaceLeaveProcedure(DefaultLockspace member, List<DefaultLock> locks, Runnable done) {
     this.member = member;
     this.locks = locks.stream().filter(lock -> lock.record().wasRead()).toList();
     this.done = done;
@@ -34,17 +34,17 @@ final class LockspaceLeaveProcedure {
     }
   }
 
-  private void read(int from, List<HeldLock> batch) {
+  private void read(int from, List<DefaultLock> batch) {
     batch.forEach(lock -> lock.record().invalidate());
-    HeldLock.readAll(batch, () -> member.whenReady(() -> commit(from, batch)));
+    DefaultLock.readAll(batch, () -> member.whenReady(() -> commit(from, batch)));
   }
 
-  private void commit(int from, List<HeldLock> batch) {
+  private void commit(int from, List<DefaultLock> batch) {
     List<StoreOp> ops = new ArrayList<>();
-    Map<HeldLock, LockRecord> left = new LinkedHashMap<>();
+    Map<DefaultLock, LockRecord> left = new LinkedHashMap<>();
     ops.add(member.standing().check());
     ops.add(member.viewCheck());
-    for (HeldLock lock : batch) {
+    for (DefaultLock lock : batch) {
       LockRecord record = lock.record().content();
       LockRecord without =
           LockGrantRules.apply(

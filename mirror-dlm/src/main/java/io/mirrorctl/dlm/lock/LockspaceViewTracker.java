@@ -8,7 +8,7 @@ final class LockspaceViewTracker {
   /** The placeholder for an unknown version, which is outside the range of real versions. */
   private static final long UNKNOWN = Long.MIN_VALUE;
 
-  private final LockspaceMember member;
+  private final DefaultLockspace member;
   private final LockspaceListener listener;
   private final CachedStoreEntry<LockspaceMembershipRecord> view;
   private final CachedStoreEntry<Long> numbers;
@@ -27,7 +27,7 @@ final class LockspaceViewTracker {
   private long lastNumbers;
 
   LockspaceViewTracker(
-      LockspaceMember member, LockspaceListener listener, LockspaceSettings settings) {
+      DefaultLockspace member, LockspaceListener listener, LockspaceSettings settings) {
     this.member = member;
     this.listener = listener;
     view =

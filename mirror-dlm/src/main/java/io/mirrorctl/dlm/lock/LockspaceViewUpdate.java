@@ -14,7 +14,7 @@ import java.util.function.Function;
  * longer needed.
  */
 final class LockspaceViewUpdate {
-  private final LockspaceMember member;
+  private final DefaultLockspace member;
   private final LockspaceViewTracker follower;
   private final Function<LockspaceMembershipRecord, Optional<LockspaceMembershipRecord>> change;
   private final Consumer<LockspaceMembershipRecord> done;
@@ -28,7 +28,7 @@ final class LockspaceViewUpdate {
    * @param done called with the resulting view
    */
   LockspaceViewUpdate(
-      LockspaceMember member,
+      DefaultLockspace member,
       LockspaceViewTracker follower,
       Function<LockspaceMembershipRecord, Optional<LockspaceMembershipRecord>> change,
       Consumer<LockspaceMembershipRecord> done) {

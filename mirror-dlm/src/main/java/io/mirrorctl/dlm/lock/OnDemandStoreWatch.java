@@ -6,7 +6,7 @@ import java.util.Optional;
 
 /** A watch on one store entry that is registered and removed on demand. */
 final class OnDemandStoreWatch {
-  private final LockspaceMember member;
+  private final DefaultLockspace member;
   private final String path;
   private final Runnable onChange;
   private final Runnable onInPlace;
@@ -20,7 +20,7 @@ final class OnDemandStoreWatch {
    * @param onInPlace called once the watch is registered; changes before that point are not
    *     reported
    */
-  OnDemandStoreWatch(LockspaceMember member, String path, Runnable onChange, Runnable onInPlace) {
+  OnDemandStoreWatch(DefaultLockspace member, String path, Runnable onChange, Runnable onInPlace) {
     this.member = member;
     this.path = path;
     this.onChange = onChange;

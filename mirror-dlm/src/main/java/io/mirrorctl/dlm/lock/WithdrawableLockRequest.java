@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.dlm.callback.Callbacks;
+import io.mirrorctl.dlm.callback.CallbackExecutor;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -19,7 +19,7 @@ final class WithdrawableLockRequest<T> {
   private final Loop loop;
   private final List<Step> steps;
   private final Supplier<CompletableFuture<T>> request;
-  private final List<ApplicationLock> locks = new ArrayList<>();
+  private final List<CallbackDispatchingLock> locks = new ArrayList<>();
   private final Map<Lock, LockMode> before = new HashMap<>();
   private final CompletableFuture<T> outcome = new CompletableFuture<>();
 
@@ -28,14 +28,14 @@ final class WithdrawableLockRequest<T> {
     this.steps = List.copyOf(steps);
     this.request = request;
     for (Step step : steps) {
-      if (step.lock() instanceof ApplicationLock lock && !locks.contains(lock)) {
+      if (step.lock() instanceof CallbackDispatchingLock lock && !locks.contains(lock)) {
         locks.add(lock);
       }
     }
   }
 
-  CompletableFuture<T> submit(Callbacks callbacks) {
-    CompletableFuture<Void> started = forAll(ApplicationLock::ready).thenRun(this::start);
+  CompletableFuture<T> submit(CallbackExecutor callbacks) {
+    CompletableFuture<Void> started = forAll(CallbackDispatchingLock::ready).thenRun(this::start);
     locks.forEach(lock -> lock.deferUntil(started));
     return callbacks.relay(
         started.thenCompose(_ -> outcome),
@@ -78,7 +78,7 @@ final class WithdrawableLockRequest<T> {
     return held != step.request().mode() && held.includes(step.request().mode());
   }
 
-  private CompletableFuture<?> restore(ApplicationLock lock) {
+  private CompletableFuture<?> restore(CallbackDispatchingLock lock) {
     LockMode held = modeOf(lock);
     LockMode retained = held.common(before.get(lock));
     return retained == held
@@ -86,11 +86,12 @@ final class WithdrawableLockRequest<T> {
         : lock.internal().convert(retained);
   }
 
-  private static LockMode modeOf(ApplicationLock lock) {
+  private static LockMode modeOf(CallbackDispatchingLock lock) {
     return lock.internal().mode().orElse(LockMode.NL);
   }
 
-  private CompletableFuture<Void> forAll(Function<ApplicationLock, CompletableFuture<?>> action) {
+  private CompletableFuture<Void> forAll(
+      Function<CallbackDispatchingLock, CompletableFuture<?>> action) {
     return CompletableFuture.allOf(locks.stream().map(action).toArray(CompletableFuture[]::new));
   }
 }

@@ -2,12 +2,12 @@
  * Cluster-wide locks: lockspaces, grants and purges.
  *
  * <ul>
- *   <li>{@code LockspaceMember} represents this node in one lockspace and connects the classes
+ *   <li>{@code DefaultLockspace} represents this node in one lockspace and connects the classes
  *       below.
  *   <li>{@code LockGrantRules} decides which requests are granted. It is a pure function on a
  *       {@code LockRecord}.
  *   <li>{@code ActiveLockBatches}, {@code LockOperationBatch} and {@code LockCommitPlan} commit
- *       lock operations to the store. {@code HeldLock} is the local state of a lock, and {@code
+ *       lock operations to the store. {@code DefaultLock} is the local state of a lock, and {@code
  *       LockCache} caches grants.
  *   <li>{@code LockspaceJoinProcedure}, {@code LockspaceViewUpdate} and {@code
  *       LockspaceViewTracker} maintain the {@code LockspaceMembershipRecord}, which lists the nodes

@@ -26,7 +26,7 @@ import java.util.function.Consumer;
  * session, and ends when the node is in the view (the list of cluster members). The procedure
  * stores or inherits the cluster's settings, and waits until dead nodes can be removed. A single
  * commit adds the node to the view and creates the node's member and lease entries. {@link
- * ClusterMember} handles all later steps.
+ * MembershipStateMachine} handles all later steps.
  *
  * <p>Threading: confined to the event loop.
  */

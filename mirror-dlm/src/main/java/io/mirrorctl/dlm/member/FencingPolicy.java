@@ -73,7 +73,8 @@ final class FencingPolicy {
     try {
       required =
           found.isPresent()
-              && FencingRecord.decode(MembershipZnodes.FENCING, found.get().data()).required();
+              && FencingPolicyRecord.decode(MembershipZnodes.FENCING, found.get().data())
+                  .required();
     } catch (UnreadableRecordException e) {
       stale = true;
       onBroken.accept(e.getMessage());
@@ -97,7 +98,7 @@ final class FencingPolicy {
    * that changes the view. Call this method only when the current setting is known.
    */
   StoreOp change(boolean toRequired) {
-    var data = new FencingRecord(toRequired).encode();
+    var data = new FencingPolicyRecord(toRequired).encode();
     return entry
         .<StoreOp>map(old -> new StoreOp.Put(MembershipZnodes.FENCING, data, old.version()))
         .orElseGet(

@@ -14,7 +14,7 @@ import java.util.stream.Collectors;
  *
  * <p>Threading: confined to the event loop.
  */
-record FencingPolicyChange(ClusterMember member, boolean required) {
+record FencingPolicyChange(MembershipStateMachine member, boolean required) {
 
   /**
    * Computes the change for the given view. If nothing has to change, the returned attempt contains

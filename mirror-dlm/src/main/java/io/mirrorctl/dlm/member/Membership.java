@@ -45,7 +45,7 @@ public interface Membership extends AutoCloseable {
 
   /** Creates a membership that has not joined the cluster yet. */
   static Membership of(MemberSettings settings, MemberPorts ports) {
-    return new ThreadSafeMembership(new ClusterMember(settings, ports));
+    return new ThreadSafeMembership(new MembershipStateMachine(settings, ports));
   }
 
   /**

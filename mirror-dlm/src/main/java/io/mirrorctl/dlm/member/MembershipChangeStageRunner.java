@@ -20,7 +20,7 @@ import java.util.function.Function;
 final class MembershipChangeStageRunner {
   private final Incarnation self;
   private final MembershipListener listener;
-  private final IoHoldTracker gate;
+  private final IoPauseTracker gate;
   private final FailStopEventLoop loop;
   private final TimeLimitedArbiterClient arbitration;
   private final Consumer<ClusterView> adoptView;
@@ -38,7 +38,7 @@ final class MembershipChangeStageRunner {
   MembershipChangeStageRunner(
       Incarnation self,
       MembershipListener listener,
-      IoHoldTracker gate,
+      IoPauseTracker gate,
       FailStopEventLoop loop,
       TimeLimitedArbiterClient arbitration,
       Consumer<ClusterView> goBy,

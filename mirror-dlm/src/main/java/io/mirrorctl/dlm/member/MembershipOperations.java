@@ -2,11 +2,11 @@ package io.mirrorctl.dlm.member;
 
 import static io.mirrorctl.dlm.member.Diagnostics.Agent.NOT_KNOWN;
 
-import io.mirrorctl.dlm.member.ClusterMember.Phase;
 import io.mirrorctl.dlm.member.ClusterViewStore.Attempt;
 import io.mirrorctl.dlm.member.ClusterViewStore.Outcome;
 import io.mirrorctl.dlm.member.Membership.Vouch;
 import io.mirrorctl.dlm.member.MembershipRecordFormat.UnreadableRecordException;
+import io.mirrorctl.dlm.member.MembershipStateMachine.Phase;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.Store;
@@ -28,11 +28,11 @@ import java.util.stream.Collectors;
  * <p>Threading: confined to the event loop.
  */
 final class MembershipOperations {
-  private final ClusterMember member;
+  private final MembershipStateMachine member;
   private final FailStopEventLoop loop;
   private CompletableFuture<ServiceResult> pendingDeparture = new CompletableFuture<>();
 
-  MembershipOperations(ClusterMember member) {
+  MembershipOperations(MembershipStateMachine member) {
     this.member = member;
     this.loop = member.loop();
   }

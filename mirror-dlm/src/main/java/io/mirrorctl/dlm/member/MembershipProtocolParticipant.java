@@ -24,7 +24,7 @@ import java.util.stream.Collectors;
 final class MembershipProtocolParticipant implements Standing {
   private static final System.Logger LOG = DlmLogger.of(MembershipProtocolParticipant.class);
 
-  private final ClusterMember member;
+  private final MembershipStateMachine member;
   private final MemberSettings settings;
   private final FailStopEventLoop loop;
   private final Lease lease;
@@ -49,7 +49,8 @@ final class MembershipProtocolParticipant implements Standing {
 
   private record PendingStage(long since, Optional<Stage> passed) {}
 
-  MembershipProtocolParticipant(ClusterMember member, ClusterJoinProcedure.Entered entered) {
+  MembershipProtocolParticipant(
+      MembershipStateMachine member, ClusterJoinProcedure.Entered entered) {
     this.member = member;
     settings = member.settings();
     loop = member.loop();
@@ -141,8 +142,8 @@ final class MembershipProtocolParticipant implements Standing {
     @Override
     public void leaseExpired() {
       boolean doesIo =
-          member.phase() == ClusterMember.Phase.JOINING
-              || member.phase() == ClusterMember.Phase.MEMBER;
+          member.phase() == MembershipStateMachine.Phase.JOINING
+              || member.phase() == MembershipStateMachine.Phase.MEMBER;
       if (doesIo && !member.gate().causes().contains(HoldCause.LEASE)) {
         LOG.log(Level.WARNING, "{0}: the lease has expired, so I/O is paused", self);
         watched(member.gate().hold(HoldCause.LEASE));
@@ -228,7 +229,7 @@ final class MembershipProtocolParticipant implements Standing {
   }
 
   private boolean isOver() {
-    return member.phase() == ClusterMember.Phase.OVER;
+    return member.phase() == MembershipStateMachine.Phase.OVER;
   }
 
   private void watched(CompletionStage<Void> callback) {

@@ -1,9 +1,9 @@
 package io.mirrorctl.dlm.member;
 
-import io.mirrorctl.dlm.member.ClusterMember.Phase;
 import io.mirrorctl.dlm.member.ClusterViewStore.Attempt;
 import io.mirrorctl.dlm.member.ClusterViewStore.Outcome;
 import io.mirrorctl.dlm.member.Membership.Wait;
+import io.mirrorctl.dlm.member.MembershipStateMachine.Phase;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -17,9 +17,9 @@ import java.util.function.Supplier;
  * <p>Threading: confined to the event loop.
  */
 final class QuorumOperations {
-  private final ClusterMember member;
+  private final MembershipStateMachine member;
 
-  QuorumOperations(ClusterMember member) {
+  QuorumOperations(MembershipStateMachine member) {
     this.member = member;
   }
 

@@ -8,18 +8,18 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 
 /**
- * A thread-safe facade for a {@link ClusterMember}, which runs each call on the member's event
- * loop.
+ * A thread-safe facade for a {@link MembershipStateMachine}, which runs each call on the member's
+ * event loop.
  */
 final class ThreadSafeMembership implements Membership {
-  private final ClusterMember member;
+  private final MembershipStateMachine member;
   private final FailStopEventLoop loop;
   private final QuorumOperations quorum;
 
   /** Whether the membership has finished using the event loop, which may now be closed. */
   private volatile boolean loopReleased;
 
-  ThreadSafeMembership(ClusterMember member) {
+  ThreadSafeMembership(MembershipStateMachine member) {
     this.member = member;
     this.loop = member.loop();
     this.quorum = new QuorumOperations(member);

@@ -2,7 +2,8 @@
  * Cluster membership: joining, leaving, ejection, leases, regroups and the detection of dead nodes.
  *
  * <ul>
- *   <li>{@code ClusterMember} represents this node in the cluster and connects the classes below.
+ *   <li>{@code MembershipStateMachine} represents this node in the cluster and connects the classes
+ *       below.
  *   <li>{@code ClusterJoinProcedure} enters the cluster, and {@code LeaseRenewer} keeps the lease
  *       valid.
  *   <li>{@code ClusterView} is the agreed list of nodes. {@code ClusterViewTransitionRules}

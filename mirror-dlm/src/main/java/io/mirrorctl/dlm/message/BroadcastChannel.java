@@ -2,8 +2,8 @@ package io.mirrorctl.dlm.message;
 
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.dlm.callback.CallbackProxies;
-import io.mirrorctl.dlm.callback.Callbacks;
+import io.mirrorctl.dlm.callback.CallbackExecutor;
+import io.mirrorctl.dlm.callback.CallbackExecutorProxies;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
 import java.time.Duration;
@@ -46,7 +46,7 @@ public final class BroadcastChannel implements LockspaceListener {
   private final MessageReceiver receiving;
   private final MessageSender sending;
   private final CompletableFuture<Void> closed = new CompletableFuture<>();
-  private volatile Optional<Callbacks> callbacks = Optional.empty();
+  private volatile Optional<CallbackExecutor> callbacks = Optional.empty();
   private boolean closing;
   private boolean releasing;
 
@@ -99,7 +99,7 @@ public final class BroadcastChannel implements LockspaceListener {
   }
 
   private Pending<Begun> begin(boolean joining) {
-    var transaction = new ActiveMessageTransaction(sending, state, joining);
+    var transaction = new DefaultBroadcastTransaction(sending, state, joining);
     CompletableFuture<Begun> begun =
         callbacks
             .map(caller -> transaction.begun().thenApply(outcome -> relayed(outcome, caller)))
@@ -107,9 +107,9 @@ public final class BroadcastChannel implements LockspaceListener {
     return pending(transaction, begun);
   }
 
-  private static Begun relayed(Begun begun, Callbacks caller) {
+  private static Begun relayed(Begun begun, CallbackExecutor caller) {
     return begun instanceof Begun.Open(Transaction open)
-        ? new Begun.Open(CallbackProxies.service(Transaction.class, open, caller))
+        ? new Begun.Open(CallbackExecutorProxies.service(Transaction.class, open, caller))
         : begun;
   }
 
@@ -118,7 +118,7 @@ public final class BroadcastChannel implements LockspaceListener {
    * event loop, and abandoning a future withdraws its request. This method is not part of the
    * public API.
    */
-  public void relayThrough(Callbacks caller) {
+  public void relayThrough(CallbackExecutor caller) {
     callbacks = Optional.of(caller);
   }
 

@@ -9,7 +9,7 @@ import java.util.concurrent.CompletableFuture;
 sealed interface BroadcastTokenRequest
     permits BroadcastTokenRequest.Single,
         BroadcastTokenRequest.Inspection,
-        ActiveMessageTransaction {
+        DefaultBroadcastTransaction {
 
   /** Reports that the request will not be executed. */
   void notBegun(String reason);

@@ -162,7 +162,7 @@ final class MessageSender {
     current = Optional.ofNullable(queue.poll());
     current.ifPresent(turn -> {
       cancelled = false;
-      if (turn instanceof ActiveMessageTransaction transaction && transaction.joining()) {
+      if (turn instanceof DefaultBroadcastTransaction transaction && transaction.joining()) {
         join();
       } else if (turn instanceof BroadcastTokenRequest.Single(var message, _)
           && state.verified()
@@ -357,7 +357,7 @@ final class MessageSender {
           rounds.publish(message, exclusive, this::answered);
       case BroadcastTokenRequest.Single _, BroadcastTokenRequest.Inspection _ ->
           downgradeMessageLock(exclusive, this::release);
-      case ActiveMessageTransaction transaction -> {
+      case DefaultBroadcastTransaction transaction -> {
         if (cancelled) {
           downgradeMessageLock(exclusive, this::release);
         } else {
@@ -406,7 +406,8 @@ final class MessageSender {
           if (last) {
             endTurn(message, () -> told.accept(delivery));
           } else {
-            rounds.close(() -> current.ifPresent(turn -> ((ActiveMessageTransaction) turn).idle()));
+            rounds.close(
+                () -> current.ifPresent(turn -> ((DefaultBroadcastTransaction) turn).idle()));
             told.accept(delivery);
           }
         });
@@ -433,7 +434,7 @@ final class MessageSender {
     releasingToken = false;
     whenReleased.ifPresent(Runnable::run);
     whenReleased = Optional.empty();
-    if (current.orElseThrow() instanceof ActiveMessageTransaction transaction) {
+    if (current.orElseThrow() instanceof DefaultBroadcastTransaction transaction) {
       transaction.ended();
     }
     drop("cancelled");

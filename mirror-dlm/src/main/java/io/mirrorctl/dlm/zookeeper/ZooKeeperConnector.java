@@ -47,7 +47,7 @@ final class ZooKeeperConnector {
 
   private ZooKeeperConnector(ZooKeeperOptions options, Loop loop) {
     this.configured = options.connectString();
-    this.options = options.withServers(EnsembleServers.of(configured));
+    this.options = options.withServers(EnsembleServerTracker.of(configured));
     this.loop = loop;
   }
 
@@ -94,7 +94,7 @@ final class ZooKeeperConnector {
       var store = new ZooKeeperStore(connection, root, _ -> owner, loop);
       BackgroundTasks.onCompletion(store.open(), this::complete);
       opened = true;
-      new EnsembleServers(configured, connection.session(), options, diagnosis).follow();
+      new EnsembleServerTracker(configured, connection.session(), options, diagnosis).follow();
     } finally {
       if (!opened) {
         connection.close();

@@ -195,7 +195,7 @@ public final class ZooKeeperStore implements Store {
   private void advanceAndRead(
       String znode, byte[] data, PendingRequest<Optional<StoreEntry>> asked) {
     connection.commit(
-        ZooKeeperOps.advanceToZero(znode, data),
+        ZooKeeperOpTranslator.advanceToZero(znode, data),
         (code, _, _) -> {
           switch (Code.get(code)) {
             case OK, BADVERSION, NONODE -> read(znode, asked);
@@ -293,7 +293,7 @@ public final class ZooKeeperStore implements Store {
         case CONNECTED -> {
           commits.add(asked);
           connection.commit(
-              ZooKeeperOps.toZooKeeper(parts, root, owner),
+              ZooKeeperOpTranslator.toZooKeeper(parts, root, owner),
               (code, zxid, results) -> committed(asked, code, zxid, results));
         }
       }
@@ -307,7 +307,7 @@ public final class ZooKeeperStore implements Store {
       asked.answer(new CommitResult.Committed(zxid));
     } else {
       Optional.ofNullable(results)
-          .flatMap(ZooKeeperOps::refusal)
+          .flatMap(ZooKeeperOpTranslator::refusal)
           .ifPresentOrElse(asked::answer, () -> asked.failed(code));
     }
   }

@@ -15,8 +15,8 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MemberMetadata;
-import io.mirrorctl.core.format.OwnershipClaimBlock;
 import io.mirrorctl.core.format.OwnershipClaimReadResult;
+import io.mirrorctl.core.format.OwnershipRecord;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -43,12 +43,12 @@ class ForeignClaimTest {
     return Files.createDirectories(directory.resolve(name));
   }
 
-  private static List<OwnershipClaimBlock> claims(ClusterRig rig, int member) throws IOException {
-    List<OwnershipClaimBlock> blocks = new ArrayList<>();
+  private static List<OwnershipRecord> claims(ClusterRig rig, int member) throws IOException {
+    List<OwnershipRecord> blocks = new ArrayList<>();
     try (BlockDevice disk = FileDevice.open(rig.files().get(member), new DeviceAccess.ReadOnly())) {
       for (OwnershipClaimReadResult read :
           MemberMetadata.read(disk).claimArea().orElseThrow().read(disk)) {
-        if (read instanceof OwnershipClaimReadResult.Valid(OwnershipClaimBlock block)) {
+        if (read instanceof OwnershipClaimReadResult.Valid(OwnershipRecord block)) {
           blocks.add(block);
         }
       }
@@ -58,7 +58,7 @@ class ForeignClaimTest {
 
   private static void assertAllReleased(ClusterRig rig) throws IOException {
     for (int member = 0; member < rig.files().size(); member++) {
-      assertThat(claims(rig, member)).isNotEmpty().noneMatch(OwnershipClaimBlock::isHeld);
+      assertThat(claims(rig, member)).isNotEmpty().noneMatch(OwnershipRecord::isHeld);
     }
   }
 
@@ -84,7 +84,7 @@ class ForeignClaimTest {
       });
       assertRefused(stranger, ArrayOptions.DEFAULT, "of cluster c, through a different ZooKeeper");
       assertRefused(stranger, FORCE, "--force does not override");
-      assertThat(claims(rig, 0)).filteredOn(OwnershipClaimBlock::isHeld).hasSize(2);
+      assertThat(claims(rig, 0)).filteredOn(OwnershipRecord::isHeld).hasSize(2);
       first.write(0, 2, 4096);
       assertThat(second.read(0, 4096)).isEqualTo(bytes(2, 4096));
       assertThat(first.halts()).isEmpty();
@@ -173,7 +173,7 @@ class ForeignClaimTest {
       stranger.assemble(FORCE);
       stranger.awaitQuiet();
       assertThat(stranger.read(0, 4096)).isEqualTo(bytes(1, 4096));
-      assertThat(claims(rig, 1)).filteredOn(OwnershipClaimBlock::isHeld).hasSize(1);
+      assertThat(claims(rig, 1)).filteredOn(OwnershipRecord::isHeld).hasSize(1);
       stranger.leave();
       assertAllReleased(rig);
     }
@@ -193,7 +193,7 @@ class ForeignClaimTest {
       await()
           .atMost(PATIENCE)
           .untilAsserted(
-              () -> assertThat(claims(rig, 0)).filteredOn(OwnershipClaimBlock::isHeld).hasSize(1));
+              () -> assertThat(claims(rig, 0)).filteredOn(OwnershipRecord::isHeld).hasSize(1));
     }
   }
 

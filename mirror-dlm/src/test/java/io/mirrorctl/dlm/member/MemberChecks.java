@@ -127,7 +127,7 @@ final class MemberChecks {
   private boolean isFencingRequired() {
     try {
       StoreEntry entry = servers.peek(MembershipZnodes.FENCING).orElseThrow();
-      return FencingRecord.decode(MembershipZnodes.FENCING, entry.data()).required();
+      return FencingPolicyRecord.decode(MembershipZnodes.FENCING, entry.data()).required();
     } catch (UnreadableRecordException e) {
       throw new AssertionError(simulation + ": " + e.getMessage(), e);
     }

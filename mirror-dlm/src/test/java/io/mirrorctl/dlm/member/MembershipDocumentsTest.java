@@ -31,7 +31,7 @@ class MembershipDocumentsTest {
     Bytes cluster = example("cluster");
     assertThat(StoredClusterSettings.decode("c", cluster).encode()).isEqualTo(cluster);
     Bytes fencing = example("fencing");
-    assertThat(FencingRecord.decode("f", fencing).encode()).isEqualTo(fencing);
+    assertThat(FencingPolicyRecord.decode("f", fencing).encode()).isEqualTo(fencing);
     Bytes member = example("member");
     assertThat(MemberRecord.decode("m", member).encode()).isEqualTo(member);
   }

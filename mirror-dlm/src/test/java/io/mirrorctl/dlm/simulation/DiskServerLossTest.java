@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.SuppressLogging;
-import io.mirrorctl.core.block.ShutdownListener.Vote;
+import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;

@@ -42,7 +42,7 @@ class PlantedArbitrationBugsTest {
         bug(
             "a node ignores that it has lost an arbitration",
             "has lost",
-            "dlm/member/ClusterMember",
+            "dlm/member/MembershipStateMachine",
             "ClusterViewTransitionRules.lostByAll(view) || ClusterViewTransitionRules.lostBy(view, membership.id())",
             "ClusterViewTransitionRules.lostByAll(view)"));
   }

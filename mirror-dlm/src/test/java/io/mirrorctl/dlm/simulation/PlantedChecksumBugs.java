@@ -17,7 +17,7 @@ final class PlantedChecksumBugs {
           bug(
               "C9",
               "a takeover drops the checksum marks of the dead node",
-              "core/array/internal/integrity/ArrayChecksums",
+              "core/array/internal/integrity/ArrayChecksumManager",
               "on.keeper().load(slot); on.keeper().replace(List.of(slot));",
               "on.keeper().replace(List.of(slot));"),
           bug(

@@ -33,7 +33,7 @@ class PlantedFencingBugsTest {
             "return fenceState(id) == FenceState.FENCED;"),
         PlantedBug.of(
             "a node confirms the end of an earlier incarnation whose I/O is still in flight",
-            "dlm/member/ClusterMember",
+            "dlm/member/MembershipStateMachine",
             "ioEnded.thenAcceptBoth(membership.settled(), (_, _) -> end.complete(null));",
             "end.complete(null);"));
   }

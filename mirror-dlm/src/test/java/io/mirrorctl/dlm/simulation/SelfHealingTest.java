@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
-import io.mirrorctl.core.block.ShutdownListener.Vote;
+import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.simulation.SimulationFaultTriggers.Moment;
 import java.io.IOException;

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.simulation;
 
-import io.mirrorctl.core.block.ShutdownListener;
-import io.mirrorctl.core.block.ShutdownListener.Vote;
+import io.mirrorctl.core.block.DiskServerShutdownListener;
+import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import java.time.Duration;
 import java.util.EnumSet;
 import java.util.List;
@@ -10,7 +10,7 @@ import java.util.stream.Stream;
 
 /** Stops and starts the disk servers of a simulated cluster. */
 record SimulatedDiskServers(SimulatedCluster world) {
-  private static Stream<ShutdownListener> listeners(
+  private static Stream<DiskServerShutdownListener> listeners(
       SimulatedHost host, SimulatedSharedDisk member) {
     return host.life().stream()
         .flatMap(life -> member.pathsOf(life).stream())
@@ -28,7 +28,7 @@ record SimulatedDiskServers(SimulatedCluster world) {
                     votes.addAll(
                         disks.stream()
                             .flatMap(member -> listeners(host, member))
-                            .map(ShutdownListener::announced)
+                            .map(DiskServerShutdownListener::announced)
                             .toList()));
           });
     }
@@ -40,7 +40,7 @@ record SimulatedDiskServers(SimulatedCluster world) {
     for (SimulatedHost host : hosts) {
       host.ways().clog(member);
       host.ways().detectDisconnection(member);
-      listeners(host, member).forEach(ShutdownListener::ended);
+      listeners(host, member).forEach(DiskServerShutdownListener::ended);
     }
   }
 

@@ -94,7 +94,9 @@ class ReplacedServersTest {
             .withSessionTimeout(Duration.ofSeconds(10));
     ZooKeeperStore store = sessions.connect(options);
     commit(store, new StoreOp.Create("/mine", Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL));
-    await().atMost(TestTimeout.AFTER).until(() -> EnsembleServers.isKnown(old.connectString()));
+    await()
+        .atMost(TestTimeout.AFTER)
+        .until(() -> EnsembleServerTracker.isKnown(old.connectString()));
 
     start(young, List.of(old, young));
     try (var administrator =
@@ -105,7 +107,8 @@ class ReplacedServersTest {
           .until(() -> change(administrator, young.line, null));
       await()
           .atMost(TestTimeout.AFTER)
-          .until(() -> EnsembleServers.of(old.connectString()).contains(young.connectString()));
+          .until(
+              () -> EnsembleServerTracker.of(old.connectString()).contains(young.connectString()));
       await()
           .atMost(TestTimeout.AFTER)
           .ignoreExceptionsInstanceOf(KeeperException.class)
@@ -113,7 +116,7 @@ class ReplacedServersTest {
     }
     await()
         .atMost(TestTimeout.AFTER)
-        .until(() -> EnsembleServers.of(old.connectString()).equals(young.connectString()));
+        .until(() -> EnsembleServerTracker.of(old.connectString()).equals(young.connectString()));
     first.kill();
 
     await()
@@ -140,14 +143,16 @@ class ReplacedServersTest {
       await().atMost(TestTimeout.AFTER).until(() -> session.getState().isConnected());
       var options = ZooKeeperOptions.of(way.connectString(), "/asked");
       var servers =
-          new EnsembleServers(
+          new EnsembleServerTracker(
               way.connectString(),
               session,
               options,
               new EnsembleDiagnosis(options, session.getClientConfig()));
       way.loseNextAnswer();
       servers.follow();
-      await().atMost(TestTimeout.AFTER).until(() -> EnsembleServers.isKnown(way.connectString()));
+      await()
+          .atMost(TestTimeout.AFTER)
+          .until(() -> EnsembleServerTracker.isKnown(way.connectString()));
     }
   }
 

@@ -78,7 +78,9 @@ public final class DemoCommand extends Subcommand {
     Path file = input.orElseGet(() -> Path.of(System.getProperty("java.home"), "lib", "modules"));
     CommandOutputReport report;
     try (DemoInputFile text = DemoInputFile.open(file.toAbsolutePath().normalize(), size.bytes())) {
-      var demo = new Demo(text, keep.map(path -> path.toAbsolutePath().normalize()), console);
+      var demo =
+          new DemoScenarioRunner(
+              text, keep.map(path -> path.toAbsolutePath().normalize()), console);
       report =
           checksums
               ? demo.run(1, scenes -> new ChecksumScenario(text, scenes).run())

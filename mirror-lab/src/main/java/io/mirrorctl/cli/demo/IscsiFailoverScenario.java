@@ -45,7 +45,7 @@ final class IscsiFailoverScenario {
     scenes.startNodes(_ -> List.of("--iscsi", portal()), true);
     offer();
     String sha256;
-    try (DemoMultipath disk = DemoMultipath.connect(portals, TARGET, INITIATOR, env)) {
+    try (DemoMultipathClient disk = DemoMultipathClient.connect(portals, TARGET, INITIATOR, env)) {
       scenes.step(
           "Both nodes serve the mirror as one iSCSI disk: n1 at %s and n2 at %s. An"
               + " initiator has logged in to both.",
@@ -101,7 +101,7 @@ final class IscsiFailoverScenario {
     scenes.first().client().ask(new NodeRequest.ChangeTarget(change));
   }
 
-  private void write(DemoMultipath disk) throws IOException {
+  private void write(DemoMultipathClient disk) throws IOException {
     var copy = new DemoDataWriter(input, input.bytes(), env);
     copy.finish(
         (offset, from) -> {
@@ -128,7 +128,7 @@ final class IscsiFailoverScenario {
         seconds(longestWrite.get()));
   }
 
-  private String compare(DemoMultipath disk) throws IOException {
+  private String compare(DemoMultipathClient disk) throws IOException {
     String wanted = input.sha256(input.bytes());
     DemoDataSource text = disk::read;
     String found = text.sha256(input.bytes());

@@ -53,7 +53,7 @@ final class NodeFailureScenario {
     kill(first, copy);
     MemberFilePair.Inspection traces = scenes.disks().inspect();
     slowDown(second, traces);
-    DemoVerification before = verify(second, copy);
+    DemoVerificationResult before = verify(second, copy);
     scenes.step(
         "n2 immediately returns all acknowledged data. Each 4 KiB block that was in"
             + " flight is either entirely old or entirely new (%s is new).",
@@ -61,7 +61,7 @@ final class NodeFailureScenario {
     reportBitmaps(traces);
     long takeover = scenes.awaitTakeover();
     long recovery = recover(traces);
-    DemoVerification after = verify(second, copy);
+    DemoVerificationResult after = verify(second, copy);
     require(
         after.sha256().equals(before.sha256()),
         "the data read through n2 had SHA-256 %s before the resync and %s after it",
@@ -140,10 +140,10 @@ final class NodeFailureScenario {
                 DemoSteps.ARRAY, OptionalLong.empty(), OptionalLong.of(speed)));
   }
 
-  private DemoVerification verify(DemoNode node, DemoDataWriter copy) throws IOException {
+  private DemoVerificationResult verify(DemoNode node, DemoDataWriter copy) throws IOException {
     try (NbdDevice mirror = scenes.connect(node)) {
-      DemoVerification look =
-          DemoVerification.verify(mirror::read, input.bytes(), input, inverted, copy);
+      DemoVerificationResult look =
+          DemoVerificationResult.verify(mirror::read, input.bytes(), input, inverted, copy);
       require(
           look.wrongAt() < 0,
           "at byte %d, %s returned data that matches neither an acknowledged write nor a"

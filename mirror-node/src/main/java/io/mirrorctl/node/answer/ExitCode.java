@@ -26,8 +26,8 @@ public enum ExitCode {
       "With --test, exit status 1 always means that an array is degraded or worse"
           + " (status), or that the members differ (compare, check)."),
   /**
-   * The process ran out of memory. The launcher and {@code OutOfMemoryExit} also use this exit
-   * status.
+   * The process ran out of memory. The launcher and {@code OutOfMemoryExitHandler} also use this
+   * exit status.
    */
   NO_MEMORY(
       16, "out of memory", "Increase the Java heap, for example with MIRRORCTL_JAVA_OPTS=-Xmx2g.");

@@ -620,7 +620,7 @@ public sealed interface NodeRequest<A> {
    * request.
    */
   @JsonTypeName("disk-io")
-  record DiskIo() implements Query<DiskIoReport> {}
+  record DiskIo() implements Query<DiskIoEngineReport> {}
 
   /** Reports which nodes serve iSCSI targets together. */
   @JsonTypeName("heads")

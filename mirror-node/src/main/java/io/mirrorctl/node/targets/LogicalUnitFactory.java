@@ -4,7 +4,7 @@ import com.google.common.io.Closer;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.ha.ClusterLunAdmissionGate;
-import io.mirrorctl.ha.ClusterLunAdmissionManager;
+import io.mirrorctl.ha.IscsiHeadGroupMembership;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.PortGroups;
 import io.mirrorctl.scsi.ScsiTarget;
@@ -31,7 +31,7 @@ import java.util.function.Supplier;
 record LogicalUnitFactory(
     LunArrayProvider arrays,
     TargetStore store,
-    Optional<ClusterLunAdmissionManager> gates,
+    Optional<IscsiHeadGroupMembership> gates,
     Optional<BiFunction<UUID, IscsiTargetMultipathMode, PortGroups>> groups,
     Env env) {
   private static final System.Logger LOG = System.getLogger(LogicalUnitFactory.class.getName());
@@ -97,7 +97,7 @@ record LogicalUnitFactory(
 
   private LunRecordAccessor openJoint(UUID array, LunLabelUpdater card, Closer rest)
       throws IOException {
-    ClusterLunAdmissionManager heads = gates.orElseThrow();
+    IscsiHeadGroupMembership heads = gates.orElseThrow();
     LunRecordAccessor state = ClusterLunAdmissionGate.open(heads, array, card.fallbackIdentity());
     rest.register(() -> {
       if (heads.hasLease()) {
@@ -127,7 +127,7 @@ record LogicalUnitFactory(
           LunRecordAccessor.LOST);
     }
     if (gates.isPresent()) {
-      ClusterLunAdmissionManager.Restorer restorer = state::restore;
+      IscsiHeadGroupMembership.Restorer restorer = state::restore;
       gates.get().onLoss(array, restorer);
       rest.register(() -> gates.get().forget(array, restorer));
     }

@@ -4,7 +4,7 @@ import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.ha.ClusterLunAdmissionManager;
+import io.mirrorctl.ha.IscsiHeadGroupMembership;
 import io.mirrorctl.ha.ScsiCommandForwarder;
 import io.mirrorctl.ha.link.InterlinkPeer;
 import io.mirrorctl.iscsi.IscsiTargetLookup.PortalAddress;
@@ -51,7 +51,7 @@ public final class MultiHeadTargetService implements Closeable {
   private final String node;
   private final ReentrantLock changes;
   private final int group;
-  private final ClusterLunAdmissionManager gates;
+  private final IscsiHeadGroupMembership gates;
   private final ClusterTargetStore store;
 
   private final TargetChangeLock turn;
@@ -92,7 +92,7 @@ public final class MultiHeadTargetService implements Closeable {
       String node,
       ReentrantLock changes,
       int group,
-      ClusterLunAdmissionManager gates,
+      IscsiHeadGroupMembership gates,
       ClusterTargetStore store,
       TargetChangeLock.ChangeFollower follow,
       LunArrayProvider arrays,

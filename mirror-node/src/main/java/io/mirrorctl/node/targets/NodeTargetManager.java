@@ -2,7 +2,7 @@ package io.mirrorctl.node.targets;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.ha.ClusterLunAdmissionManager;
+import io.mirrorctl.ha.IscsiHeadGroupMembership;
 import io.mirrorctl.iscsi.IscsiTargetLookup;
 import io.mirrorctl.iscsi.IscsiTargetLookup.PortalAddress;
 import io.mirrorctl.net.Endpoint;
@@ -123,7 +123,7 @@ public final class NodeTargetManager implements Closeable {
   // Targets with one head
 
   private ServedTargets single(
-      Optional<ClusterLunAdmissionManager> gates,
+      Optional<IscsiHeadGroupMembership> gates,
       TargetStore store,
       @Nullable BooleanSupplier isHead) {
     return new ServedTargets(
@@ -153,12 +153,12 @@ public final class NodeTargetManager implements Closeable {
    * @param isHead returns whether, at the time of the call, no other node can be the head
    */
   public void begin(
-      ClusterLunAdmissionManager gates, ClusterTargetStore shared, BooleanSupplier isHead)
+      IscsiHeadGroupMembership gates, ClusterTargetStore shared, BooleanSupplier isHead)
       throws IOException {
     begin(Optional.of(gates), shared, isHead);
   }
 
-  void begin(Optional<ClusterLunAdmissionManager> gates, TargetStore shared, BooleanSupplier isHead)
+  void begin(Optional<IscsiHeadGroupMembership> gates, TargetStore shared, BooleanSupplier isHead)
       throws IOException {
     changes.lock();
     try {
@@ -236,7 +236,7 @@ public final class NodeTargetManager implements Closeable {
    *     MultiHeadTargetService#begin}
    */
   public MultiHeadTargetService join(
-      ClusterLunAdmissionManager gates,
+      IscsiHeadGroupMembership gates,
       ClusterTargetStore shared,
       int group,
       PortalControl door,

@@ -100,7 +100,10 @@ final class TargetLoginHandler implements IscsiTargetLookup {
     try {
       return Optional.of(
           new Offer(
-              target.name(), place.group(), place.portals().get(), ChapSecret.of(entry.get())));
+              target.name(),
+              place.group(),
+              place.portals().get(),
+              ChapSecretReader.of(entry.get())));
     } catch (IOException e) {
       refusals.report(
           initiator,

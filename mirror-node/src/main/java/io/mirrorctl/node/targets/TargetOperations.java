@@ -160,7 +160,7 @@ public final class TargetOperations {
         target.record().hasMode()
             ? () -> known.requireJoint().becomeMaster(array.uuid())
             : () -> {};
-    return new LunMapping(served, target, wanted, array)
+    return new MapLunOperation(served, target, wanted, array)
         .make(() -> connected(target), beforeOthersKnow);
   }
 
@@ -217,7 +217,7 @@ public final class TargetOperations {
       ServedTargets served, ServedTarget target, TargetChangeRequest.Allow wanted)
       throws IOException {
     TargetRecord.Initiator entry = TargetRecord.Initiator.of(wanted);
-    var _ = ChapSecret.of(entry);
+    var _ = ChapSecretReader.of(entry);
     TargetRecord now = target.record().with(entry);
     replace(served, target, now);
     return "%s may log in to %s%s%s"
@@ -266,7 +266,7 @@ public final class TargetOperations {
       // In a cluster, a head that lacks an initiator's secret refuses that initiator and serves the
       // others.
       if (!known.isShared() || !target.record().initiators().contains(entry)) {
-        var _ = ChapSecret.of(entry);
+        var _ = ChapSecretReader.of(entry);
       }
     }
     TargetRecord now = target.record().allowingOnly(entries);

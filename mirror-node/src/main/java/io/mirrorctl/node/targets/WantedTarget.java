@@ -39,7 +39,7 @@ public record WantedTarget(
     List<String> wrong = new ArrayList<>();
     for (TargetChangeRequest.Allow initiator : initiators) {
       try {
-        var _ = ChapSecret.of(TargetRecord.Initiator.of(initiator));
+        var _ = ChapSecretReader.of(TargetRecord.Initiator.of(initiator));
       } catch (IOException e) {
         wrong.add(
             "%s cannot log in: %s".formatted(initiator.initiator(), CommandFailure.of(e).text()));

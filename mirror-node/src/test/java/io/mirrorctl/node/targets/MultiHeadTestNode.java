@@ -7,7 +7,7 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.ha.ClusterLunAdmissionManager;
+import io.mirrorctl.ha.IscsiHeadGroupMembership;
 import io.mirrorctl.ha.RealMember;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.targets.NodeTargetManager.LoginReport;
@@ -29,7 +29,7 @@ final class MultiHeadTestNode implements AutoCloseable {
   final Arrays arrays = new Arrays();
   final ClusterTargetStore store;
   final ClusterTextRecordStore luns;
-  final ClusterLunAdmissionManager gates;
+  final IscsiHeadGroupMembership gates;
   final NodeTargetManager targets;
   final MultiHeadTargetService joint;
 
@@ -45,7 +45,7 @@ final class MultiHeadTestNode implements AutoCloseable {
     Lockspace.Node node = member.node();
     store = new ClusterTargetStore(node);
     luns = new ClusterTextRecordStore(node, "luns");
-    gates = ClusterLunAdmissionManager.join(node, member.membership(), Map.of());
+    gates = IscsiHeadGroupMembership.join(node, member.membership(), Map.of());
     targets = new NodeTargetManager("n" + number, arrays, new Unheard(), Env.system());
     joint =
         targets.join(

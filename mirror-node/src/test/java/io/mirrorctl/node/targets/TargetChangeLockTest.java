@@ -12,7 +12,7 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.ValueBlock;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.ha.ClusterLunAdmissionManager;
+import io.mirrorctl.ha.IscsiHeadGroupMembership;
 import io.mirrorctl.ha.RealMember;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -39,7 +39,7 @@ class TargetChangeLockTest {
     Follower(EmbeddedZooKeeper server, int number) throws IOException {
       member = new RealMember(server, "/turns", number);
       Lockspace heads =
-          ClusterLunAdmissionManager.join(member.node(), member.membership(), Map.of()).lockspace();
+          IscsiHeadGroupMembership.join(member.node(), member.membership(), Map.of()).lockspace();
       turn = new TargetChangeLock(heads, () -> known = changed.get(), Env.system());
       turn.begin();
     }

@@ -4,7 +4,7 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.LostSession;
-import io.mirrorctl.core.block.UndeliveredNodeFenceRequests;
+import io.mirrorctl.core.block.PendingFenceRequests;
 import io.mirrorctl.core.block.VolatileCacheDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.DiskClientIdentity;
@@ -68,7 +68,7 @@ final class ClientSession {
       NbdClientConfig config,
       DiskClientIdentity self,
       UnflushedWrites unflushed,
-      UndeliveredNodeFenceRequests owed,
+      PendingFenceRequests owed,
       Supplier<SessionId> sessions,
       Env env) {
 
@@ -78,7 +78,7 @@ final class ClientSession {
           config,
           self,
           new UnflushedWrites(),
-          new UndeliveredNodeFenceRequests(),
+          new PendingFenceRequests(),
           SessionId.ofNewDevice(env),
           env);
     }

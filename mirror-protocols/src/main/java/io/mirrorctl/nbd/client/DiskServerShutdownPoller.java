@@ -2,9 +2,9 @@ package io.mirrorctl.nbd.client;
 
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.DiskServerShutdownListener;
+import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.ShutdownListener;
-import io.mirrorctl.core.block.ShutdownListener.Vote;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -25,7 +25,7 @@ final class DiskServerShutdownPoller {
 
   private final ClientSession.Setup setup;
   private final ReconnectingServerLink link;
-  private final ShutdownListener listener;
+  private final DiskServerShutdownListener listener;
   private final CountDownLatch closed = new CountDownLatch(1);
   private final FutureTask<Void> task = new FutureTask<>(this::run, null);
 
@@ -37,7 +37,7 @@ final class DiskServerShutdownPoller {
   private long unsupportedAt = -1;
 
   DiskServerShutdownPoller(
-      ClientSession.Setup setup, ReconnectingServerLink link, ShutdownListener listener) {
+      ClientSession.Setup setup, ReconnectingServerLink link, DiskServerShutdownListener listener) {
     this.setup = setup;
     this.link = link;
     this.listener = listener;

@@ -7,10 +7,10 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.DiskServerSessionRecovery;
+import io.mirrorctl.core.block.DiskServerShutdownListener;
 import io.mirrorctl.core.block.FenceableDevice;
 import io.mirrorctl.core.block.FenceableDevice.Fence;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.VolatileCacheDevice;
 import io.mirrorctl.core.block.VolatileCacheDevice.Admission;
@@ -242,7 +242,7 @@ public final class NbdDevice
   }
 
   @Override
-  public void onShutdown(ShutdownListener listener) {
+  public void onShutdown(DiskServerShutdownListener listener) {
     if (export.endsSessions()) { // Other NBD servers may accept only one connection.
       var next = new DiskServerShutdownPoller(setup, link, listener);
       replacePoller(next);

@@ -1,7 +1,7 @@
 package io.mirrorctl.nbd.server;
 
 import com.google.common.base.CharMatcher;
-import io.mirrorctl.core.block.ShutdownListener.Vote;
+import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.DiskServerHealthSource;
 import io.mirrorctl.nbd.NbdProtocolConstants;

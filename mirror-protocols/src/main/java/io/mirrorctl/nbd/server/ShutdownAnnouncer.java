@@ -1,7 +1,7 @@
 package io.mirrorctl.nbd.server;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.core.block.ShutdownListener.Vote;
+import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.env.Timeouts;
 import java.lang.System.Logger.Level;
 import java.time.Duration;

@@ -23,7 +23,7 @@ public record LunRecord(
     ModePageSettings savedModes,
     Optional<SanitizeState> sanitizing,
     Reservations reservations,
-    SessionReservations holds,
+    VolatileLunState holds,
     LunMasterAssignment roles,
     Change change) {
 
@@ -48,7 +48,7 @@ public record LunRecord(
      */
     PREEMPT_AND_ABORT,
     /**
-     * A change of the {@link SessionReservations}, caused by RESERVE(6), RELEASE(6), PREVENT ALLOW
+     * A change of the {@link VolatileLunState}, caused by RESERVE(6), RELEASE(6), PREVENT ALLOW
      * MEDIUM REMOVAL, or the end of a session.
      */
     HOLD,
@@ -81,18 +81,17 @@ public record LunRecord(
         ModePageSettings.DEFAULT,
         Optional.empty(),
         Reservations.NONE,
-        SessionReservations.NONE,
+        VolatileLunState.NONE,
         LunMasterAssignment.NONE,
         START);
   }
 
   /**
    * Returns the initial record for a head that starts serving the unit while no other head serves
-   * it. The result has no {@link SessionReservations} and no master, and uses the saved mode
-   * settings.
+   * it. The result has no {@link VolatileLunState} and no master, and uses the saved mode settings.
    */
   public LunRecord started() {
-    return with(SessionReservations.NONE)
+    return with(VolatileLunState.NONE)
         .with(savedModes, savedModes)
         .with(roles.withMaster(Optional.empty()))
         .next(START);
@@ -111,7 +110,7 @@ public record LunRecord(
         savedModes,
         sanitizing,
         reservations,
-        SessionReservations.NONE,
+        VolatileLunState.NONE,
         unled,
         START);
   }
@@ -125,9 +124,9 @@ public record LunRecord(
   }
 
   /**
-   * Returns a copy of this record in which departed heads have lost their {@link
-   * SessionReservations} and the master role. The predicate receives a head's incarnation and
-   * returns whether that head has departed.
+   * Returns a copy of this record in which departed heads have lost their {@link VolatileLunState}
+   * and the master role. The predicate receives a head's incarnation and returns whether that head
+   * has departed.
    */
   public LunRecord withoutHeads(LongPredicate gone) {
     return with(holds.withoutHeads(gone))
@@ -149,7 +148,7 @@ public record LunRecord(
         version, identity, modes, savedModes, sanitizing, now, holds, roles, change);
   }
 
-  public LunRecord with(SessionReservations now) {
+  public LunRecord with(VolatileLunState now) {
     return new LunRecord(
         version, identity, modes, savedModes, sanitizing, reservations, now, roles, change);
   }

@@ -294,9 +294,8 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Handles the end of a session whose commands have ended. The session's {@link
-   * SessionReservations} are released as soon as the record can be changed. This method does not
-   * block and cannot fail.
+   * Handles the end of a session whose commands have ended. The session's {@link VolatileLunState}
+   * are released as soon as the record can be changed. This method does not block and cannot fail.
    *
    * @return a future that completes when the session's state is released or the unit is no longer
    *     served
@@ -315,7 +314,7 @@ public class LunRecordAccessor implements Closeable {
     return CompletableFuture.completedFuture(null);
   }
 
-  /** Releases the {@link SessionReservations} of the sessions on departed heads. */
+  /** Releases the {@link VolatileLunState} of the sessions on departed heads. */
   private void freeForHeads(LongPredicate gone) {
     LunRecord seen = record();
     if (!seen.withoutHeads(gone).equals(seen)) {

@@ -57,7 +57,7 @@ public final class LunRecordCodec {
                 RESERVATION,
                 held.type().code(),
                 held.holder().map(LunRecordCodec::words).orElse(ALL)));
-    SessionReservations holds = record.holds();
+    VolatileLunState holds = record.holds();
     holds.reserved().ifPresent(who -> text.line(RESERVED, words(who)));
     holds.preventing().forEach(who -> text.line(PREVENTING, words(who)));
     holds.ejected().ifPresent(who -> text.line(EJECTED, words(who)));
@@ -147,7 +147,7 @@ public final class LunRecordCodec {
         modes(lines, SAVED_MODES),
         lines.optional(SANITIZING, 8, LunRecordCodec::sanitizing),
         reservations(lines),
-        new SessionReservations(
+        new VolatileLunState(
             lines.optional(RESERVED, 6, LunRecordCodec::session),
             ImmutableSet.copyOf(lines.all(PREVENTING, 6, LunRecordCodec::session)),
             lines.optional(EJECTED, 6, LunRecordCodec::session)),

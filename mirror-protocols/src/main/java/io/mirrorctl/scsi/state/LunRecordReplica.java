@@ -206,8 +206,8 @@ public final class LunRecordReplica {
   }
 
   /**
-   * Releases a session's {@link SessionReservations} in this head's copy only, without writing to
-   * the store.
+   * Releases a session's {@link VolatileLunState} in this head's copy only, without writing to the
+   * store.
    */
   void free(Change why, NexusSession session) {
     recordLock.lock();

@@ -48,7 +48,7 @@ class NbdDeviceSizeTest {
     try (var disk = FileDevice.open(directory.resolve("disk"), new DeviceAccess.Exclusive());
         TestServer server = TestServer.start().with("vol", disk);
         var device =
-            NbdPipeline.reattach(
+            NonBlockingNbdConnection.reattach(
                 uri(server), NbdClientConfig.DEFAULT, host, StallTolerantClock.env())) {
       resize(2 * BEFORE);
       long _ = disk.remeasure();

@@ -15,7 +15,7 @@ import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
-import io.mirrorctl.nbd.client.NbdPipeline;
+import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
@@ -163,7 +163,8 @@ class AttachedClientTest {
     try (TestServer server = TestServer.start().with("vol", disk)) {
       NbdUri uri = NbdUri.parse(server.uri("vol"));
       DiskOperationGate first = holdFlushes();
-      try (var device = NbdPipeline.reattach(uri, config, HOST, StallTolerantClock.env())) {
+      try (var device =
+          NonBlockingNbdConnection.reattach(uri, config, HOST, StallTolerantClock.env())) {
         device.flush(_ -> {});
         assertThat(catchThrowableOfType(IOException.class, () -> device.drain(limit)))
             .hasFieldOrPropertyWithValue("failure", IoFailure.TIMEOUT);
@@ -171,7 +172,8 @@ class AttachedClientTest {
         first.release();
       }
       DiskOperationGate second = holdFlushes();
-      try (var device = NbdPipeline.reattach(uri, config, HOST, StallTolerantClock.env())) {
+      try (var device =
+          NonBlockingNbdConnection.reattach(uri, config, HOST, StallTolerantClock.env())) {
         device.flush(error -> assertThat(error).isNull());
         CompletableFuture<Void> flush = run(() -> device.drain(TestTimeout.AFTER));
         second.awaitHeld(1);

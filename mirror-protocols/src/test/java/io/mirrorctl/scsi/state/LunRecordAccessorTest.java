@@ -100,14 +100,13 @@ public class LunRecordAccessorTest {
         by(Cause.HOLD, ALICE),
         record ->
             record.with(
-                new SessionReservations(
-                    Optional.of(ALICE), ImmutableSet.of(BOB), Optional.of(BOB))));
+                new VolatileLunState(Optional.of(ALICE), ImmutableSet.of(BOB), Optional.of(BOB))));
 
     LunRecord next = LunRecordAccessor.open(new FileLunStore(file), 2, Env.system()).record();
     assertThat(next.reservations()).isEqualTo(REGISTERED);
     assertThat(next.modes()).isEqualTo(saved);
     assertThat(next.savedModes()).isEqualTo(saved);
-    assertThat(next.holds()).isEqualTo(SessionReservations.NONE);
+    assertThat(next.holds()).isEqualTo(VolatileLunState.NONE);
     assertThat(next.identity()).isEqualTo(IDENTITY);
   }
 
@@ -238,7 +237,7 @@ public class LunRecordAccessorTest {
         by(Cause.HOLD, ALICE),
         record ->
             record.with(
-                new SessionReservations(
+                new VolatileLunState(
                     Optional.of(ALICE), ImmutableSet.of(ALICE, BOB), Optional.empty())));
     state.tryEnter(); // Another command is in flight at the device.
     var _ =
@@ -246,8 +245,7 @@ public class LunRecordAccessorTest {
     assertThat(state.record().holds().reserved()).contains(ALICE);
     var _ = state.ended(ALICE);
     assertThat(state.record().holds())
-        .isEqualTo(
-            new SessionReservations(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
+        .isEqualTo(new VolatileLunState(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
   }
 
   private LunRecord register() throws ScsiStatusException, InterruptedException {

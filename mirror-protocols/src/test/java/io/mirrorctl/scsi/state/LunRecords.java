@@ -26,7 +26,7 @@ public final class LunRecords {
           ModePageSettings.DEFAULT,
           Optional.empty(),
           Reservations.NONE,
-          SessionReservations.NONE,
+          VolatileLunState.NONE,
           LunMasterAssignment.NONE,
           new Change(Cause.START, Optional.empty()));
 
@@ -43,8 +43,7 @@ public final class LunRecords {
               ImmutableMap.of(ALICE.registrant(), 0xabcL, BOB.registrant(), -1L),
               Optional.of(
                   new Held(ReservationType.EXCLUSIVE_ACCESS, Optional.of(BOB.registrant())))),
-          new SessionReservations(
-              Optional.of(ALICE), ImmutableSet.of(BOB, CAROL), Optional.of(CAROL)),
+          new VolatileLunState(Optional.of(ALICE), ImmutableSet.of(BOB, CAROL), Optional.of(CAROL)),
           new LunMasterAssignment(
               Optional.of(2), Optional.of(new LunMasterAssignment.Master(1, 0x77))),
           new Change(Cause.PREEMPT, Optional.of(BOB)));

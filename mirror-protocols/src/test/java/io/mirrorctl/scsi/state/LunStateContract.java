@@ -144,7 +144,7 @@ public abstract class LunStateContract {
     LunRecordAccessor here = here();
     LunRecordAccessor there = there();
     var holds =
-        new SessionReservations(Optional.of(ALICE), ImmutableSet.of(ALICE, BOB), Optional.empty());
+        new VolatileLunState(Optional.of(ALICE), ImmutableSet.of(ALICE, BOB), Optional.empty());
     LunRecord held =
         done(here, () -> here.change(by(Cause.HOLD, ALICE), record -> record.with(holds)));
     assertThat(held.holds()).isEqualTo(holds);
@@ -154,7 +154,6 @@ public abstract class LunStateContract {
     var _ = here.ended(ALICE);
     assertThat(until(() -> there.record().holds().reserved().isEmpty())).isTrue();
     assertThat(there.record().holds())
-        .isEqualTo(
-            new SessionReservations(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
+        .isEqualTo(new VolatileLunState(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
   }
 }

@@ -9,9 +9,9 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.DiskServerSessionRecovery;
+import io.mirrorctl.core.block.DiskServerShutdownListener;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.VolatileCacheDevice;
 import io.mirrorctl.core.block.VolatileCacheDevice.Admission;
@@ -34,7 +34,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   private final boolean isShortcut;
   private final Optional<SimulatedDiskServerSessions> sessions;
   private @Nullable Admission admission;
-  private Optional<ShutdownListener> shutdownListener = Optional.empty();
+  private Optional<DiskServerShutdownListener> shutdownListener = Optional.empty();
   private boolean closed;
 
   /**
@@ -173,12 +173,12 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   }
 
   @Override
-  public void onShutdown(ShutdownListener listener) {
+  public void onShutdown(DiskServerShutdownListener listener) {
     shutdownListener = Optional.of(listener);
   }
 
   /** Returns the listener through which a schedule announces a shutdown of the disk's server. */
-  Optional<ShutdownListener> shutdownListener() {
+  Optional<DiskServerShutdownListener> shutdownListener() {
     return shutdownListener;
   }
 

@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.array;
 
-import io.mirrorctl.cli.command.iscsi.TargetReports;
+import io.mirrorctl.cli.command.iscsi.TargetStatusFormatter;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ByteSize;
@@ -24,7 +24,8 @@ public final class ArrayCommands {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       ArrayDetail array = ask(console, new NodeRequest.Detail(array()));
-      console.print(ArrayReport.detail(array, TargetReports.lun(array.name(), targets())));
+      console.print(
+          ArrayStatusFormatter.detail(array, TargetStatusFormatter.lun(array.name(), targets())));
       return ExitCode.DONE;
     }
   }
@@ -57,7 +58,7 @@ public final class ArrayCommands {
           timeout == null
               ? OptionalLong.empty()
               : OptionalLong.of(time("--timeout", timeout).toMillis());
-      return ArrayReport.outcome(
+      return ArrayStatusFormatter.outcome(
           console, follow(console, new NodeRequest.Wait(array, state, millis)), null);
     }
 

@@ -57,7 +57,7 @@ final class ArrayCreationReportBuilder {
     String reads = request.checksums().get().name().toLowerCase(Locale.ROOT);
     return CommandOutputReport.builder()
         .group("checksums", CommandOutputReport.builder().data("verifyReads", reads).build())
-        .text("Checksums", "on, " + ArrayReport.verified(reads))
+        .text("Checksums", "on, " + ArrayStatusFormatter.verified(reads))
         .build();
   }
 

@@ -79,12 +79,12 @@ abstract class ArraySubcommand extends NodeSubcommand {
       @Nullable Function<ArrayDetail, String> deed)
       throws IOException, InterruptedException {
     if (!wait) {
-      return ArrayReport.outcome(console, ask(console, request), deed);
+      return ArrayStatusFormatter.outcome(console, ask(console, request), deed);
     }
     ArrayDetail before = ask(console, new NodeRequest.Detail(array()));
     ArrayDetail _ = ask(console, request);
     ArrayDetail after = await(console, NodeRequest.Wait.Until.IDLE);
-    ExitCode done = ArrayReport.outcome(console, after, deed);
+    ExitCode done = ArrayStatusFormatter.outcome(console, after, deed);
     checkNoBadBlocks(before, after);
     if (after.checksums().isPresent() && !rebuilt(before, after).isEmpty()) {
       checkUndamaged();

@@ -104,7 +104,7 @@ public final class AssembleCommand extends NodeSubcommand {
     if (remember) {
       var _ = ask(console, new NodeRequest.Remember(array));
     }
-    return ArrayReport.outcome(console, detail, null);
+    return ArrayStatusFormatter.outcome(console, detail, null);
   }
 
   private ExitCode scan(Console console) throws IOException, InterruptedException {

@@ -149,7 +149,7 @@ public final class CheckCommand extends NodeSubcommand {
       throws IOException, InterruptedException {
     try (var breakOff = new ScrubInterruptHandler(node(), array)) {
       ConsistencyCheckResult result = request(console, array);
-      output.accept(ScrubReports.of(console, array, result));
+      output.accept(ScrubReportFormatter.of(console, array, result));
       return breakOff.ends(verdict(result));
     }
   }

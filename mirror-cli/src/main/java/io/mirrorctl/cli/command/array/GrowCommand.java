@@ -244,8 +244,8 @@ public final class GrowCommand extends ArraySubcommand {
     if (wait && checksums == Switch.on) {
       array = await(console, NodeRequest.Wait.Until.CHECKSUMS);
     }
-    return ArrayReport.outcome(
-        console, array, after -> "checksums: " + ArrayReport.checksums(after));
+    return ArrayStatusFormatter.outcome(
+        console, array, after -> "checksums: " + ArrayStatusFormatter.checksums(after));
   }
 
   private ExitCode changeSectorSize(Console console, int bytes)

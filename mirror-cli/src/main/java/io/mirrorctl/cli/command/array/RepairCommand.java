@@ -51,13 +51,13 @@ public final class RepairCommand extends ArraySubcommand {
       if (source.isPresent() && !force && hasChecksums(console, source.get())) {
         ScrubResult before = follow(console, NodeRequest.Scrub.checking(array()));
         if (!before.complete()) {
-          console.print(ScrubReports.of(console, array(), before));
+          console.print(ScrubReportFormatter.of(console, array(), before));
           return breakOff.ends(ExitCode.FAILED);
         }
         refuseIfWrong(array(), source.get(), before);
       }
       ScrubResult result = follow(console, NodeRequest.Scrub.repairing(array(), source));
-      console.print(ScrubReports.of(console, array(), result));
+      console.print(ScrubReportFormatter.of(console, array(), result));
       source
           .filter(disk -> wasProvedWrong(disk, result))
           .ifPresent(disk ->

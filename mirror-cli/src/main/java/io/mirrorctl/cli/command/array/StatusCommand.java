@@ -1,17 +1,17 @@
 package io.mirrorctl.cli.command.array;
 
-import io.mirrorctl.cli.command.base.HealthReport;
+import io.mirrorctl.cli.command.base.HealthReportFormatter;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.TestExitStatusOption;
 import io.mirrorctl.cli.command.base.WaitReasonPrinter;
-import io.mirrorctl.cli.command.iscsi.TargetReports;
+import io.mirrorctl.cli.command.iscsi.TargetStatusFormatter;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.OutputSeverity;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArraySummary;
-import io.mirrorctl.node.daemon.DiskIoReport;
+import io.mirrorctl.node.daemon.DiskIoEngineReport;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
@@ -79,7 +79,7 @@ public final class StatusCommand extends NodeSubcommand {
                     health,
                     targets(),
                     askIfKnown(new NodeRequest.DiskIo()).orElse(null)));
-    health.ifPresent(known -> report.addAll(HealthReport.of(known, console)));
+    health.ifPresent(known -> report.addAll(HealthReportFormatter.of(known, console)));
     console.print(report.build());
     console.checkOutputWritten();
     // Nodes of earlier releases have no list of problems.
@@ -117,7 +117,7 @@ public final class StatusCommand extends NodeSubcommand {
       Map<String, List<String>> risks,
       Optional<Health> health,
       List<TargetStatus> targets,
-      @Nullable DiskIoReport diskIo) {
+      @Nullable DiskIoEngineReport diskIo) {
     CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (!console.isHumanReadable()) {
       report.items("arrays", arrays.stream().map(array -> summary(array, risks, targets)).toList());
@@ -151,10 +151,12 @@ public final class StatusCommand extends NodeSubcommand {
                   array.raidDisks(),
                   array.inSync(),
                   array.map(),
-                  array.slots().size() > 1 ? "  slots " + ArrayReport.slots(array.slots()) : "",
-                  array.sync().map(sync -> "  " + ArrayReport.sync(sync)).orElse(""),
+                  array.slots().size() > 1
+                      ? "  slots " + ArrayStatusFormatter.slots(array.slots())
+                      : "",
+                  array.sync().map(sync -> "  " + ArrayStatusFormatter.sync(sync)).orElse(""),
                   alias(array),
-                  lun(TargetReports.text(array.name(), targets)),
+                  lun(TargetStatusFormatter.text(array.name(), targets)),
                   critical.map(problem -> "  CRITICAL: " + problem.code()).orElse("")),
           critical.isPresent() || array.inSync() == 0
               ? OutputSeverity.BAD
@@ -174,7 +176,7 @@ public final class StatusCommand extends NodeSubcommand {
     return report.build();
   }
 
-  private static CommandOutputReport diskIo(DiskIoReport diskIo) {
+  private static CommandOutputReport diskIo(DiskIoEngineReport diskIo) {
     return CommandOutputReport.builder()
         .data("by", diskIo.by())
         .data("reason", diskIo.reason())
@@ -208,12 +210,12 @@ public final class StatusCommand extends NodeSubcommand {
             .data("raidDisks", array.raidDisks())
             .data("inSync", array.inSync())
             .data("map", array.map())
-            .items("slots", array.slots().stream().map(ArrayReport::slot).toList());
-    report.group("sync", array.sync().map(ArrayReport::syncData));
+            .items("slots", array.slots().stream().map(ArrayStatusFormatter::slot).toList());
+    report.group("sync", array.sync().map(ArrayStatusFormatter::syncData));
     array.namesake().ifPresent(notice -> report.data("namesake", notice));
     if (risks.containsKey(array.name())) {
       report.data("risks", risks.get(array.name()));
     }
-    return report.addAll(TargetReports.lun(array.name(), targets)).build();
+    return report.addAll(TargetStatusFormatter.lun(array.name(), targets)).build();
   }
 }

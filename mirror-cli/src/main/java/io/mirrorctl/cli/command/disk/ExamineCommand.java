@@ -10,8 +10,8 @@ import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.OwnershipClaimArea;
-import io.mirrorctl.core.format.OwnershipClaimBlock;
 import io.mirrorctl.core.format.OwnershipClaimReadResult;
+import io.mirrorctl.core.format.OwnershipRecord;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
@@ -164,7 +164,7 @@ public final class ExamineCommand extends ExamineSubcommand {
     List<OwnershipClaimReadResult> reads = area.get().read(device);
     for (int slot = 0; slot < reads.size(); slot++) {
       switch (reads.get(slot)) {
-        case OwnershipClaimReadResult.Valid(OwnershipClaimBlock block)
+        case OwnershipClaimReadResult.Valid(OwnershipRecord block)
             when block.array().equals(array) -> {
           report.text("Claim of Slot " + slot, text(block));
           claims.add(data(block));
@@ -179,7 +179,7 @@ public final class ExamineCommand extends ExamineSubcommand {
     report.items("claims", claims);
   }
 
-  private static String text(OwnershipClaimBlock block) {
+  private static String text(OwnershipRecord block) {
     return "%s by %s, last written %s"
         .formatted(
             block.isHeld() ? "held" : "released",
@@ -187,7 +187,7 @@ public final class ExamineCommand extends ExamineSubcommand {
             Instant.ofEpochMilli(block.writtenMillis()));
   }
 
-  private static CommandOutputReport data(OwnershipClaimBlock block) {
+  private static CommandOutputReport data(OwnershipRecord block) {
     return CommandOutputReport.builder()
         .data("slot", block.slot())
         .data("state", block.isHeld() ? "held" : "released")

@@ -324,7 +324,7 @@ public final class TargetCommand extends NodeRequestCommandGroup {
   static final class ListAll extends NodeSubcommand {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      console.print(TargetReports.list(console, ask(console, new NodeRequest.Targets())));
+      console.print(TargetStatusFormatter.list(console, ask(console, new NodeRequest.Targets())));
       return ExitCode.DONE;
     }
   }

@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.watch;
 
-import io.mirrorctl.cli.command.base.HealthReport;
+import io.mirrorctl.cli.command.base.HealthReportFormatter;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.SpellingSuggester;
 import io.mirrorctl.cli.output.Console;
@@ -213,7 +213,7 @@ public final class MonitorCommand extends NodeSubcommand {
             !console.isHumanReadable()
                 ? event.toJson()
                 : console.colours()
-                    ? HealthReport.tone(event.severity()).paint(text(event))
+                    ? HealthReportFormatter.tone(event.severity()).paint(text(event))
                     : text(event));
     console.out().flush();
   }

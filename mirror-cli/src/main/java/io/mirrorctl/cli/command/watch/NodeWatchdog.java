@@ -8,7 +8,7 @@ import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
-import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
@@ -116,7 +116,7 @@ final class NodeWatchdog implements AutoCloseable {
   }
 
   private synchronized void checkSilence() {
-    Duration limit = stopAnnounced ? NodeHealth.PLANNED_WORK_LIMIT : TIMEOUT;
+    Duration limit = stopAnnounced ? NodeHealthMonitor.PLANNED_WORK_LIMIT : TIMEOUT;
     if (env.millis() - lastResponseMillis >= limit.toMillis()) {
       alarm(stopAnnounced ? "was stopped and has not been restarted" : "does not respond");
     }

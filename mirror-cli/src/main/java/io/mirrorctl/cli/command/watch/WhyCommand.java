@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.watch;
 
-import io.mirrorctl.cli.command.base.HealthReport;
+import io.mirrorctl.cli.command.base.HealthReportFormatter;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.WaitReasonPrinter;
 import io.mirrorctl.cli.output.CommandOutputReport;
@@ -35,7 +35,7 @@ public final class WhyCommand extends NodeSubcommand {
         CommandOutputReport.builder().addAll(report(console, waiters));
     askIfKnown(new NodeRequest.Problems())
         .map(this::relevant)
-        .ifPresent(health -> report.addAll(HealthReport.of(health, console)));
+        .ifPresent(health -> report.addAll(HealthReportFormatter.of(health, console)));
     console.print(report.build());
     return ExitCode.DONE;
   }

@@ -200,7 +200,8 @@ class ChecksumCommandsTest {
 
     done(
         advice(
-            ReportFormat.TEXT.render(List.of(ScrubReports.of(console, "m", found))), "repair .*"));
+            ReportFormat.TEXT.render(List.of(ScrubReportFormatter.of(console, "m", found))),
+            "repair .*"));
 
     done("check", "m");
   }

@@ -11,7 +11,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
-import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -108,7 +108,7 @@ class NodeWatchdogTest {
     watchdog.disconnected();
     checkAfter(NodeWatchdog.TIMEOUT);
     assertThat(events).isEmpty();
-    checkAfter(NodeHealth.PLANNED_WORK_LIMIT);
+    checkAfter(NodeHealthMonitor.PLANNED_WORK_LIMIT);
     assertThat(events).containsExactly("node-unreachable");
   }
 }

@@ -6,7 +6,7 @@ import io.mirrorctl.core.Mirror;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayStatus;
-import io.mirrorctl.core.array.internal.assembly.ArrayIdentity;
+import io.mirrorctl.core.array.internal.assembly.SharedArrayProperties;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
@@ -95,7 +95,7 @@ public final class ArrayStarter {
       throws IOException {
     try {
       if (membership.isPresent()) {
-        ArrayIdentity identity = identity(request);
+        SharedArrayProperties identity = identity(request);
         if (identity.kind() == BitmapKind.CLUSTERED) {
           return share(request, mode, notices, identity, membership.get());
         }
@@ -130,10 +130,10 @@ public final class ArrayStarter {
         .toList();
   }
 
-  private ArrayIdentity identity(NodeRequest.Assemble request) throws IOException {
+  private SharedArrayProperties identity(NodeRequest.Assemble request) throws IOException {
     try (OpenDiskSet looked =
         OpenDiskSet.open(disks, request.disks(), new DeviceAccess.ReadOnly())) {
-      return ArrayIdentity.read(looked.devices());
+      return SharedArrayProperties.read(looked.devices());
     }
   }
 
@@ -184,7 +184,7 @@ public final class ArrayStarter {
       NodeRequest.Assemble request,
       DegradedStartMode mode,
       List<String> notices,
-      ArrayIdentity identity,
+      SharedArrayProperties identity,
       ClusterMembership in)
       throws IOException {
     if (request.readOnly()) {

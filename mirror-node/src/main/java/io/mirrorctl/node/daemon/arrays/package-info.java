@@ -2,8 +2,8 @@
  * The arrays that a node has in use.
  *
  * <p>{@link RunningArrayRegistry} starts them (through {@link ArrayStarter}), stops them and
- * reassembles them. {@link ArrayScanner} starts the configured arrays. Clients reach the arrays
- * through the implementations of {@link ProtocolFrontEnd}.
+ * reassembles them. {@link ArrayAutoAssembler} starts the configured arrays. Clients reach the
+ * arrays through the implementations of {@link ProtocolFrontEnd}.
  *
  * <p>Not API: may change in any release.
  */

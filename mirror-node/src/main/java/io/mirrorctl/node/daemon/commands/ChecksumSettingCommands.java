@@ -50,7 +50,7 @@ final class ChecksumSettingCommands {
   boolean areRecomputed(RunningArray array, NodeRequest.Grow request) throws IOException {
     return now(array).isPresent()
         && request.sizeBytes().isPresent()
-        && DiskCommands.sectors(array, request) < array.status().sizeSectors();
+        && ArrayManagementCommands.sectors(array, request) < array.status().sizeSectors();
   }
 
   /** Returns which reads are verified, or an empty result if the array has no checksums. */

@@ -30,7 +30,8 @@ import java.util.stream.Stream;
  *
  * <p>Threading: any thread.
  */
-record DamageLogCommands(NodeConfig config, RunningArrayRegistry arrays, WaitCommands waits) {
+record DamageLogCommands(
+    NodeConfig config, RunningArrayRegistry arrays, SyncWaitRequestHandler waits) {
   ConsistencyCheckResult check(NodeRequest.Check request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     RunningArray array = arrays.find(request.array());

@@ -97,7 +97,7 @@ record DryRunDescriber(RunningArrayRegistry arrays) {
       changes.add("%d members instead of %d".formatted(count, status.raidDisks()));
     }
     if (request.sizeBytes().isPresent()) {
-      long sectors = DiskCommands.sectors(array, request);
+      long sectors = ArrayManagementCommands.sectors(array, request);
       dryRun(array).growSize(sectors, request.force());
       changes.add(
           "%s instead of %s"

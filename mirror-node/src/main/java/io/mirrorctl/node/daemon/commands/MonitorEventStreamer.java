@@ -14,7 +14,7 @@ import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
-import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.HashSet;
@@ -38,7 +38,7 @@ final class MonitorEventStreamer {
   private static final Duration NOTICE_TIMEOUT = Duration.ofSeconds(2);
 
   private final RunningArrayRegistry arrays;
-  private final NodeHealth health;
+  private final NodeHealthMonitor health;
   private final EventFeed events;
 
   /**
@@ -48,7 +48,7 @@ final class MonitorEventStreamer {
   private final Map<ControlServer.Listener, CompletableFuture<Void>> monitors =
       new ConcurrentHashMap<>();
 
-  MonitorEventStreamer(RunningArrayRegistry arrays, NodeHealth health, EventFeed events) {
+  MonitorEventStreamer(RunningArrayRegistry arrays, NodeHealthMonitor health, EventFeed events) {
     this.arrays = arrays;
     this.health = health;
     this.events = events;

@@ -12,13 +12,13 @@ import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
-import io.mirrorctl.node.daemon.DiskIoReport;
+import io.mirrorctl.node.daemon.DiskIoEngineReport;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.NodeRequest.Outcome;
 import io.mirrorctl.node.daemon.SyncState;
-import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.AtRiskMemberMonitor;
 import io.mirrorctl.node.daemon.arrays.OfflineArray;
@@ -29,7 +29,7 @@ import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
@@ -51,13 +51,13 @@ import java.util.stream.Stream;
 public final class NodeRequestDispatcher {
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
-  private final ArrayScanner scans;
+  private final ArrayAutoAssembler scans;
   private final IscsiFrontEnd iscsi;
   private final LockAndWaitReportCollector insight;
-  private final NodeHealth health;
+  private final NodeHealthMonitor health;
   private final Supplier<List<Endpoint>> nbd;
-  private final DiskCommands disks;
-  private final WaitCommands waits;
+  private final ArrayManagementCommands disks;
+  private final SyncWaitRequestHandler waits;
   private final DamageLogCommands damage;
   private final OkToStopCheck stopCheck;
   private final MonitorEventStreamer monitoring;
@@ -74,10 +74,10 @@ public final class NodeRequestDispatcher {
       NodeConfig config,
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
-      ArrayScanner scans,
+      ArrayAutoAssembler scans,
       IscsiFrontEnd iscsi,
       LockAndWaitReportCollector insight,
-      NodeHealth health,
+      NodeHealthMonitor health,
       PeerAddedDiskLocator announcements,
       RememberedArrays remembered,
       NodeAddressRegistry directory,
@@ -93,9 +93,9 @@ public final class NodeRequestDispatcher {
     this.nbd = nbd;
     this.remembered = remembered;
     this.directory = directory;
-    this.disks = new DiskCommands(slots, arrays, iscsi, announcements, env);
+    this.disks = new ArrayManagementCommands(slots, arrays, iscsi, announcements, env);
     this.stopCheck = new OkToStopCheck(arrays, slots, env);
-    this.waits = new WaitCommands(arrays, slots, events, env);
+    this.waits = new SyncWaitRequestHandler(arrays, slots, events, env);
     this.monitoring = new MonitorEventStreamer(arrays, health, events);
     this.damage = new DamageLogCommands(config, arrays, waits);
     this.config = new RunningConfig(config, arrays, scans, iscsi, nbd);
@@ -165,7 +165,7 @@ public final class NodeRequestDispatcher {
           nbd.get().stream().map(one -> one.fromAnywhere().toString()).toList();
       case NodeRequest.Problems _ -> health.current();
       case NodeRequest.Risks _ -> AtRiskMemberMonitor.notices(arrays.all());
-      case NodeRequest.DiskIo _ -> DiskIoReport.ofProcess();
+      case NodeRequest.DiskIo _ -> DiskIoEngineReport.ofProcess();
       case NodeRequest.Config _ -> config.keys();
       case NodeRequest.Members _ -> membership().members();
       case NodeRequest.AwayNodes _ -> membership().away();

@@ -5,7 +5,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.OfflineArray;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
@@ -34,7 +34,7 @@ import java.util.function.Supplier;
 record RunningConfig(
     NodeConfig config,
     RunningArrayRegistry arrays,
-    ArrayScanner scans,
+    ArrayAutoAssembler scans,
     IscsiFrontEnd iscsi,
     Supplier<List<Endpoint>> nbd) {
   private static final String NBD = "nbd";

@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.disks;
 
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.internal.assembly.ArrayIdentity;
+import io.mirrorctl.core.array.internal.assembly.SharedArrayProperties;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -60,7 +60,7 @@ public record ReassemblyParameters(
     List<String> disks = List.copyOf(there.values());
     try (OpenDiskSet open = search.open(disks)) {
       // Check for missing disks now, before this node joins the array and disturbs the other nodes.
-      ArrayIdentity.checkComplete(open.devices());
+      SharedArrayProperties.checkComplete(open.devices());
     } catch (ArrayException e) {
       throw missed.isEmpty() ? e.about(request.array()) : new IOException(missed.getFirst(), e);
     }

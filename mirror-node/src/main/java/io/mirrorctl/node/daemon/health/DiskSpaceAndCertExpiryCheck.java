@@ -19,7 +19,7 @@ final class DiskSpaceAndCertExpiryCheck {
    *
    * @param owner names the process in a sentence, such as "node n1"
    */
-  record Source(String array, String subject, String owner, HostDiskSpaceAndCertExpiry resources) {
+  record Source(String array, String subject, String owner, HostResourceStatus resources) {
     private HealthFinding finding(ProblemCode code, String message) {
       return new HealthFinding(code, array, subject, message);
     }
@@ -34,7 +34,7 @@ final class DiskSpaceAndCertExpiryCheck {
         .flatMap(source -> source.resources().member().stream())
         .forEach(space -> demand.merge(space.fileSystem(), space.unallocatedBytes(), Long::sum));
     for (Source source : sources) {
-      HostDiskSpaceAndCertExpiry host = source.resources();
+      HostResourceStatus host = source.resources();
       host.member()
           .filter(space ->
               space.unallocatedBytes() > 0

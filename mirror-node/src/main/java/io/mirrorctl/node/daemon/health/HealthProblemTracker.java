@@ -95,7 +95,7 @@ final class HealthProblemTracker {
     // Planned work, such as the rebuild after a failure, does not silence an alarm that was raised.
     boolean inGracePeriod =
         finding.isPlanned()
-            && age < NodeHealth.PLANNED_WORK_LIMIT.toMillis()
+            && age < NodeHealthMonitor.PLANNED_WORK_LIMIT.toMillis()
             && (incident.announced == null || incident.announced.severity() == Severity.INFO);
     incident.problem = finding.toProblem(node, incident.problem.since(), inGracePeriod);
     if (age >= SETTLE_TIME.toMillis()) {

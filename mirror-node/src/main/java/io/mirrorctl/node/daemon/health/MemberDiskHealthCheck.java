@@ -34,7 +34,7 @@ final class MemberDiskHealthCheck {
   private final Map<UUID, ErrorCount> errors = new HashMap<>();
 
   /** The facts about a disk that are obtained through system calls, which can block. */
-  private record Inspection(Optional<String> fault, HostDiskSpaceAndCertExpiry host) {}
+  private record Inspection(Optional<String> fault, HostResourceStatus host) {}
 
   private record ErrorCount(long count, long changedMillis) {}
 
@@ -109,12 +109,12 @@ final class MemberDiskHealthCheck {
   private AsyncProbeResultCache<Inspection> newProbe(MeteredDisk disk) {
     return new AsyncProbeResultCache<>(
         disk.name(),
-        new Inspection(Optional.empty(), HostDiskSpaceAndCertExpiry.UNKNOWN),
+        new Inspection(Optional.empty(), HostResourceStatus.UNKNOWN),
         DiskPathCheckCache.INTERVAL,
         () ->
             new Inspection(
                 disk.isRemote() ? Optional.empty() : disk.trouble(),
-                HostDiskSpaceAndCertExpiry.of(disk.device())),
+                HostResourceStatus.of(disk.device())),
         env);
   }
 
@@ -151,7 +151,7 @@ final class MemberDiskHealthCheck {
           .planned(
               openDisks
                   .apply(disk)
-                  .filter(open -> open.hasAnnouncedShutdown(NodeHealth.PLANNED_WORK_LIMIT))
+                  .filter(open -> open.hasAnnouncedShutdown(NodeHealthMonitor.PLANNED_WORK_LIMIT))
                   .isPresent())
           .advice("Restore the spare or its server. If it will not return, run:")
           .command("mirrorctl remove %s %s", name, disk);

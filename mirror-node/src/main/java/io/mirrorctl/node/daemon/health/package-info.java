@@ -1,7 +1,8 @@
 /**
  * The health model of a node. Checks produce findings, and {@code HealthProblemTracker} turns the
- * findings into problems with a history. {@link NodeHealth} combines this node's problems with the
- * problems of other nodes. Status displays show the result without evaluating anything themselves.
+ * findings into problems with a history. {@link NodeHealthMonitor} combines this node's problems
+ * with the problems of other nodes. Status displays show the result without evaluating anything
+ * themselves.
  *
  * <p>Not API: may change in any release.
  */

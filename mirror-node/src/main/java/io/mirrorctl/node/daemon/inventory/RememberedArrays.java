@@ -9,7 +9,7 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
@@ -62,7 +62,7 @@ public final class RememberedArrays implements Closeable {
   private final Optional<ZooKeeperRecordStore> shared;
   private final Set<String> configured;
   private final RunningArrayRegistry arrays;
-  private final ArrayScanner scans;
+  private final ArrayAutoAssembler scans;
   private final MemberDiskScanner search;
   private final Stopper stopper;
   private final Env env;
@@ -82,7 +82,7 @@ public final class RememberedArrays implements Closeable {
       NodeConfig config,
       Optional<ClusterMembership> membership,
       RunningArrayRegistry arrays,
-      ArrayScanner scans,
+      ArrayAutoAssembler scans,
       MemberDiskScanner search,
       Stopper stopper,
       Env env) {

@@ -9,7 +9,7 @@ import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;
 import io.mirrorctl.dlm.lock.LockRequest;
-import io.mirrorctl.ha.ClusterLunAdmissionManager;
+import io.mirrorctl.ha.IscsiHeadGroupMembership;
 import io.mirrorctl.ha.link.LinkConfig;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -205,8 +205,8 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
 
     void run() {
       try {
-        ClusterLunAdmissionManager gates =
-            ClusterLunAdmissionManager.join(node.lockspaces(), node.membership(), Map.of());
+        IscsiHeadGroupMembership gates =
+            IscsiHeadGroupMembership.join(node.lockspaces(), node.membership(), Map.of());
         var joint = CompletableFuture.runAsync(() -> serveJointly(gates), env::ioWhenPossible);
         try {
           jointBegun.join();
@@ -262,7 +262,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
 
     // Targets with a mode
 
-    private void serveJointly(ClusterLunAdmissionManager gates) {
+    private void serveJointly(IscsiHeadGroupMembership gates) {
       try {
         boolean isOver = over.isDone();
         while (!isOver) {
@@ -276,7 +276,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
       }
     }
 
-    private void tryJointly(ClusterLunAdmissionManager gates) {
+    private void tryJointly(IscsiHeadGroupMembership gates) {
       String trouble = "node %s cannot serve targets together with other nodes now".formatted(name);
       try {
         serveWithOthers(gates);
@@ -291,7 +291,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
       }
     }
 
-    private void serveWithOthers(ClusterLunAdmissionManager gates) throws IOException {
+    private void serveWithOthers(IscsiHeadGroupMembership gates) throws IOException {
       busy.add(IscsiPortals.Side.JOINT);
       try {
         MultiHeadTargetService joint =
@@ -321,7 +321,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
 
     // Targets without a mode
 
-    private void serveWithFailover(ClusterLunAdmissionManager gates) throws IOException {
+    private void serveWithFailover(IscsiHeadGroupMembership gates) throws IOException {
       Lock lock = gates.lockspace().lock("head");
       var handover = new IscsiTargetHandoverPolicy(gates.lockspace(), env);
       LockOutcome first =
@@ -392,7 +392,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
      * Serves the failover targets. Serving stops when this node can no longer be sure that it is
      * the active head. The method returns after all initiator requests in flight have ended.
      */
-    private void serveAlone(ClusterLunAdmissionManager gates, IscsiTargetHandoverPolicy handover)
+    private void serveAlone(IscsiHeadGroupMembership gates, IscsiTargetHandoverPolicy handover)
         throws IOException {
       var shared = new ClusterTargetStore(node.lockspaces());
       var door = new PortalAccess(portals, IscsiPortals.Side.SINGLE);
@@ -405,7 +405,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
         targets.begin(gates, shared, this::isHead);
         boolean isStartup = !decided.isDone();
         if (isStartup || shared.wasInterrupted(name)) {
-          inReverse.register(ConfiguredLunCreator.create(wanted, events, env));
+          inReverse.register(ConfiguredTargetCreator.create(wanted, events, env));
         } else {
           wanted.adoptRunning(); // A failover changes neither LUNs nor access rights.
         }

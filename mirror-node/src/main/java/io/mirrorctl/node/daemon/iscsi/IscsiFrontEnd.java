@@ -17,7 +17,7 @@ import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
-import io.mirrorctl.node.daemon.nbd.LunWriteProtection;
+import io.mirrorctl.node.daemon.nbd.LunNbdWriteGuard;
 import io.mirrorctl.node.targets.NodeTargetManager;
 import io.mirrorctl.node.targets.NodeTargetManager.LoginReport;
 import io.mirrorctl.node.targets.TargetChangeRequest;
@@ -61,7 +61,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   public IscsiFrontEnd(
       NodeConfig node,
       RunningArrayRegistry arrays,
-      LunWriteProtection claims,
+      LunNbdWriteGuard claims,
       Optional<ClusterMembership> membership,
       EventFeed events,
       Env env) {
@@ -171,7 +171,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   @Override
   public void configure() throws IOException {
     if (wanted.isPresent() && membership.isEmpty()) {
-      var _ = ConfiguredLunCreator.create(wanted.get(), events, env);
+      var _ = ConfiguredTargetCreator.create(wanted.get(), events, env);
     }
   }
 

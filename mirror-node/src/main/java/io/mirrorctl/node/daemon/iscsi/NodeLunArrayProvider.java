@@ -11,7 +11,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
-import io.mirrorctl.node.daemon.nbd.LunWriteProtection;
+import io.mirrorctl.node.daemon.nbd.LunNbdWriteGuard;
 import io.mirrorctl.node.targets.LunArrayProvider;
 import io.mirrorctl.node.targets.LunLabel;
 import io.mirrorctl.node.targets.LunLabelStore;
@@ -31,7 +31,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   private static final System.Logger LOG = System.getLogger(NodeLunArrayProvider.class.getName());
 
   private final RunningArrayRegistry arrays;
-  private final LunWriteProtection claims;
+  private final LunNbdWriteGuard claims;
   private final LunLabelStore cards;
   private final Optional<ClusterMembership> membership;
   private final Env env;
@@ -42,7 +42,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   NodeLunArrayProvider(
       String node,
       RunningArrayRegistry arrays,
-      LunWriteProtection claims,
+      LunNbdWriteGuard claims,
       Optional<ClusterMembership> membership,
       Env env) {
     this.arrays = arrays;

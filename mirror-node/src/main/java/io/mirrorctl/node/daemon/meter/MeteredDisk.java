@@ -3,8 +3,8 @@ package io.mirrorctl.node.daemon.meter;
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DiskServerSessionRecovery;
+import io.mirrorctl.core.block.DiskServerShutdownListener;
 import io.mirrorctl.core.block.FenceableDevice;
-import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.VolatileCacheDevice;
 import java.io.IOException;
 import java.time.Duration;
@@ -79,10 +79,10 @@ public final class MeteredDisk extends MeteredDevice
   }
 
   @Override
-  public void onShutdown(ShutdownListener listener) {
+  public void onShutdown(DiskServerShutdownListener listener) {
     if (device() instanceof VolatileCacheDevice disk) {
       disk.onShutdown(
-          new ShutdownListener() {
+          new DiskServerShutdownListener() {
             @Override
             public Vote announced() {
               shutdownNanos = OptionalLong.of(ticker.read());

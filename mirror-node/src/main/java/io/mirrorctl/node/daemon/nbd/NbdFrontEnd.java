@@ -37,7 +37,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   private final Consumer<List<Endpoint>> whenServing;
   private final Env env;
   private final NbdExports exports = new NbdExports();
-  private final LunWriteProtection claims = new LunWriteProtection(exports);
+  private final LunNbdWriteGuard claims = new LunNbdWriteGuard(exports);
   private final List<NbdServer> servers = new CopyOnWriteArrayList<>();
   private final LocalNbdSocket privateExport = new LocalNbdSocket();
 
@@ -66,7 +66,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   }
 
   /** Returns the record of the arrays that NBD clients may only read. */
-  public LunWriteProtection claims() {
+  public LunNbdWriteGuard claims() {
     return claims;
   }
 

@@ -1,6 +1,6 @@
 /**
- * Serves a node's arrays over NBD. {@link NbdFrontEnd} is the entry point. {@link
- * LunWriteProtection} keeps NBD clients from writing to an array that is an iSCSI LUN, and {@code
+ * Serves a node's arrays over NBD. {@link NbdFrontEnd} is the entry point. {@link LunNbdWriteGuard}
+ * keeps NBD clients from writing to an array that is an iSCSI LUN, and {@code
  * NbdIscsiExclusionLock} extends that to the other nodes.
  *
  * <p>Not API: may change in any release.

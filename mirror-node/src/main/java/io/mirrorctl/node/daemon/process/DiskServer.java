@@ -15,7 +15,7 @@ import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
-import io.mirrorctl.node.daemon.status.DiskMetrics;
+import io.mirrorctl.node.daemon.status.DiskServerMetrics;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.MonitoredDiskExport;
 import java.io.Closeable;
@@ -57,7 +57,7 @@ public final class DiskServer implements Closeable {
    */
   private final LockFile stateLock;
 
-  private final DiskMetrics metrics;
+  private final DiskServerMetrics metrics;
   private final Optional<HttpEndpoint> http;
 
   private boolean closed;
@@ -88,7 +88,7 @@ public final class DiskServer implements Closeable {
       boolean direct,
       NbdServer server,
       LockFile stateLock,
-      DiskMetrics metrics,
+      DiskServerMetrics metrics,
       Optional<HttpEndpoint> http) {
     this.stateLock = stateLock;
     this.metrics = metrics;
@@ -106,7 +106,7 @@ public final class DiskServer implements Closeable {
   public static DiskServer start(Config config, Env env) throws IOException {
     FileDevice disk = FileDevice.open(config.disk(), new DeviceAccess.Exclusive());
     var metered = new MonitoredDiskExport(disk, config.state(), config.nbd().tls(), env);
-    var metrics = new DiskMetrics(metered, env);
+    var metrics = new DiskServerMetrics(metered, env);
     LockFile lock = null;
     HttpEndpoint http = null;
     try {

@@ -20,7 +20,7 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
-import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.ArrayStarter;
 import io.mirrorctl.node.daemon.arrays.AutomaticReAddStarter;
 import io.mirrorctl.node.daemon.arrays.DegradedStartPolicy;
@@ -44,13 +44,13 @@ import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
 import io.mirrorctl.node.daemon.disks.SharedDiskCheck;
 import io.mirrorctl.node.daemon.disks.StartupAssemblyList;
 import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.nbd.NbdFrontEnd;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
-import io.mirrorctl.node.daemon.status.NodeStatus;
+import io.mirrorctl.node.daemon.status.NodeStatusPublisher;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
 import java.io.Closeable;
 import java.io.IOException;
@@ -82,14 +82,14 @@ public final class NodeDaemon implements Closeable {
   private final DiskOpener disks;
 
   private final RunningArrayRegistry arrays;
-  private final ArrayScanner scans;
+  private final ArrayAutoAssembler scans;
   private final RememberedArrays remembered;
   private final NodeAddressRegistry directory;
   private final NbdFrontEnd nbd;
   private final IscsiFrontEnd iscsi;
   private final LockAndWaitReportCollector insight;
-  private final NodeHealth health;
-  private final NodeStatus status;
+  private final NodeHealthMonitor health;
+  private final NodeStatusPublisher status;
   private final NodeRequestDispatcher service;
   private final Optional<ControlServer> control;
   private boolean closed;
@@ -130,7 +130,7 @@ public final class NodeDaemon implements Closeable {
     var looker =
         new AutoAssemblyDecision.ScanningNode(
             membership.map(ClusterMembership::cluster), HostName.local());
-    this.scans = new ArrayScanner(config.name(), config.scan(), catalog, looker, arrays, env);
+    this.scans = new ArrayAutoAssembler(config.name(), config.scan(), catalog, looker, arrays, env);
     this.remembered =
         new RememberedArrays(
             config,
@@ -149,9 +149,9 @@ public final class NodeDaemon implements Closeable {
     arrays.offerThrough(iscsi);
     var slots = new SlotOwnerLookup(config.name(), membership);
     this.insight = new LockAndWaitReportCollector(slots, arrays, scans, announcements, env);
-    this.health = new NodeHealth(config, membership, arrays, scans, iscsi, events, env);
+    this.health = new NodeHealthMonitor(config, membership, arrays, scans, iscsi, events, env);
     this.status =
-        new NodeStatus(
+        new NodeStatusPublisher(
             config, slots, arrays, scans, remembered, iscsi, insight, health, events, env);
     this.service =
         new NodeRequestDispatcher(

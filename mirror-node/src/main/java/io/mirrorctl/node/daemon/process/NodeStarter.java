@@ -15,7 +15,7 @@ import io.mirrorctl.node.daemon.control.ControlSocket;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
-import io.mirrorctl.node.daemon.status.NodeStatus;
+import io.mirrorctl.node.daemon.status.NodeStatusPublisher;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -88,7 +88,7 @@ final class NodeStarter {
     try {
       // Start HTTP first, because joining the cluster may take a long time.
       if (config.http().isPresent()) {
-        var joining = new NodeStatus.Joining(config.name(), events.now());
+        var joining = new NodeStatusPublisher.Joining(config.name(), events.now());
         http = Optional.of(HttpEndpoint.start(config.http().get(), joining, env));
       }
       Optional<ClusterMembership> membership =

@@ -5,7 +5,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.DiskServerHealthSource;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.node.daemon.Health;
-import io.mirrorctl.node.daemon.health.DiskServerHealth;
+import io.mirrorctl.node.daemon.health.DiskServerHealthMonitor;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -18,12 +18,12 @@ import java.util.Optional;
  * <p>Threading: any thread.
  */
 public final class MonitoredDiskExport extends MeteredDevice implements DiskServerHealthSource {
-  private final DiskServerHealth health;
+  private final DiskServerHealthMonitor health;
 
   /** Starts monitoring the disk. Closing this object also closes the disk. */
   public MonitoredDiskExport(BlockDevice disk, Path stateFile, NbdTls tls, Env env) {
     super(disk, env.ticker());
-    this.health = new DiskServerHealth(disk, stateFile, tls, env);
+    this.health = new DiskServerHealthMonitor(disk, stateFile, tls, env);
   }
 
   Health health() {

@@ -10,12 +10,12 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.Health;
-import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
-import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.meter.InFlightRequests;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
@@ -49,18 +49,18 @@ final class NodeMetrics {
       List.of("in-sync", "recovering", "replacing", "spare", "faulty");
 
   private final RunningArrayRegistry arrays;
-  private final ArrayScanner scans;
+  private final ArrayAutoAssembler scans;
   private final SlotOwnerLookup slots;
 
   private final IscsiFrontEnd iscsi;
-  private final NodeHealth health;
+  private final NodeHealthMonitor health;
 
   NodeMetrics(
       RunningArrayRegistry arrays,
-      ArrayScanner scans,
+      ArrayAutoAssembler scans,
       SlotOwnerLookup slots,
       IscsiFrontEnd iscsi,
-      NodeHealth health) {
+      NodeHealthMonitor health) {
     this.arrays = arrays;
     this.scans = scans;
     this.slots = slots;

@@ -10,13 +10,13 @@ import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.SyncState;
-import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
 import io.mirrorctl.node.daemon.events.EventFeed;
-import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Absent;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Peer;
@@ -54,12 +54,12 @@ final class StatusPageCollector {
 
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
-  private final ArrayScanner scans;
+  private final ArrayAutoAssembler scans;
   private final EventFeed events;
   private final Env env;
   private final RequestRateTracker requests;
   private final CachedLookup<Cluster> cluster;
-  private final NodeHealth health;
+  private final NodeHealthMonitor health;
   private final IscsiFrontEnd iscsi;
   private final CachedLookup<List<BlockedOperation>> waits;
   private final Map<RunningArray, CachedLookup<List<DirtyChunkMap>>> maps = new HashMap<>();
@@ -70,11 +70,11 @@ final class StatusPageCollector {
   StatusPageCollector(
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
-      ArrayScanner scans,
+      ArrayAutoAssembler scans,
       IscsiFrontEnd iscsi,
       EventFeed events,
       LockAndWaitReportCollector insight,
-      NodeHealth health,
+      NodeHealthMonitor health,
       Env env) {
     this.slots = slots;
     this.arrays = arrays;

@@ -13,7 +13,7 @@ import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.daemon.ArrayLockReport;
 import io.mirrorctl.node.daemon.BlockedOperation;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
 import io.mirrorctl.node.daemon.arrays.NotRunningArray;
 import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -50,7 +50,7 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
 
   private final SlotOwnerLookup slots;
   private final RunningArrayRegistry arrays;
-  private final ArrayScanner scans;
+  private final ArrayAutoAssembler scans;
   private final PeerAddedDiskLocator announcements;
   private final RunningAdminCommandTracker commands;
   private final Env env;
@@ -65,7 +65,7 @@ public final class LockAndWaitReportCollector implements AutoCloseable {
   public LockAndWaitReportCollector(
       SlotOwnerLookup slots,
       RunningArrayRegistry arrays,
-      ArrayScanner scans,
+      ArrayAutoAssembler scans,
       PeerAddedDiskLocator announcements,
       Env env) {
     this.slots = slots;

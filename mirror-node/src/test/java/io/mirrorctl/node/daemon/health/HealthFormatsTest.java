@@ -20,10 +20,7 @@ class HealthFormatsTest {
     for (String report : reports) {
       sources.add(
           new DiskSpaceAndCertExpiryCheck.Source(
-              "vol",
-              "disk",
-              "its server",
-              HostDiskSpaceAndCertExpiry.decode(report.replace('\'', '"'))));
+              "vol", "disk", "its server", HostResourceStatus.decode(report.replace('\'', '"'))));
     }
     List<ProblemCode> codes = new ArrayList<>();
     DiskSpaceAndCertExpiryCheck.find(

@@ -122,7 +122,8 @@ class HealthProblemTrackerTest {
     assertThat(after(Duration.ZERO, check.find().toArray(HealthFinding[]::new)))
         .extracting(Problem::subject, Problem::severity)
         .containsExactly(tuple("b:2181", Severity.INFO));
-    assertThat(after(NodeHealth.PLANNED_WORK_LIMIT, check.find().toArray(HealthFinding[]::new)))
+    assertThat(
+            after(NodeHealthMonitor.PLANNED_WORK_LIMIT, check.find().toArray(HealthFinding[]::new)))
         .extracting(Problem::severity)
         .containsExactly(Severity.WARNING);
     serving.put("b:2181", true);

@@ -477,8 +477,8 @@ public final class AssembledArrayState {
     return traces.last(slot);
   }
 
-  public ArrayIdentity identity() {
-    return new ArrayIdentity(
+  public SharedArrayProperties identity() {
+    return new SharedArrayProperties(
         plan.freshest().setUuid(),
         kind,
         kind == BitmapKind.CLUSTERED ? header.nodes() : 0,

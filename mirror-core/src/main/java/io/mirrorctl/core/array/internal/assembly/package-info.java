@@ -3,8 +3,8 @@
  *
  * <p>{@link AssembledArrayState} reads the disks, and {@link AssemblyPlan} assigns their roles.
  * {@link MissingMembers}, {@link SplitBrainDetection} and {@link RollbackDetection} detect missing,
- * diverged and outdated members. {@link ArrayIdentity} holds the properties that nodes compare
- * before they share an array.
+ * diverged and outdated members. {@link SharedArrayProperties} holds the properties that nodes
+ * compare before they share an array.
  *
  * <p>Not API: may change in any release.
  */

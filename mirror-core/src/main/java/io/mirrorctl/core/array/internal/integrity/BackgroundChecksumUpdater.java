@@ -53,7 +53,7 @@ public final class BackgroundChecksumUpdater {
 
   private final WriteIntentBitmap bitmap;
   private final ClusterPort cluster;
-  private final ArrayChecksums checksums;
+  private final ArrayChecksumManager checksums;
 
   /**
    * The pages with newly computed checksums that have not been stored yet. The set covers the
@@ -65,7 +65,7 @@ public final class BackgroundChecksumUpdater {
   private volatile Runnable waker = () -> {};
 
   BackgroundChecksumUpdater(
-      WriteIntentBitmap bitmap, ClusterPort cluster, ArrayChecksums checksums) {
+      WriteIntentBitmap bitmap, ClusterPort cluster, ArrayChecksumManager checksums) {
     this.bitmap = bitmap;
     this.cluster = cluster;
     this.checksums = checksums;

@@ -36,9 +36,10 @@ import java.util.Optional;
 public final class ChecksumIoInterceptor implements DataIntegrityHook {
   private final RangeLock ranges;
   private final ClusterPort cluster;
-  private final ArrayChecksums checksums;
+  private final ArrayChecksumManager checksums;
 
-  public ChecksumIoInterceptor(RangeLock ranges, ClusterPort cluster, ArrayChecksums checksums) {
+  public ChecksumIoInterceptor(
+      RangeLock ranges, ClusterPort cluster, ArrayChecksumManager checksums) {
     this.ranges = ranges;
     this.cluster = cluster;
     this.checksums = checksums;

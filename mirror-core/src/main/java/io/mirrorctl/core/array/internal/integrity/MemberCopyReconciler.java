@@ -142,7 +142,7 @@ public final class MemberCopyReconciler {
       boolean equalizes)
       throws IOException {
     // The member that serves reads must win if a client may have read its copy. On a shared array,
-    // other nodes keep reading during a takeover, whereas on a single node ChecksumResyncIoGuard
+    // other nodes keep reading during a takeover, whereas on a single node UnsyncedBlockGuard
     // delays
     // reads. With write-behind, Linux acknowledges writes that only the reading member has, so that
     // member must win in this case too.

@@ -1,6 +1,6 @@
 package io.mirrorctl.core.array.internal.integrity;
 
-import io.mirrorctl.core.array.internal.io.CorruptReadCheck;
+import io.mirrorctl.core.array.internal.io.ReadDataVerifier;
 import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
@@ -26,7 +26,7 @@ public record TransientCorruptionDetector(
     Supplier<Optional<ChecksumSubsystem>> checksums,
     ChecksumIoInterceptor requests,
     ChecksumVerifier.CorruptionReporter wrongData)
-    implements CorruptReadCheck {
+    implements ReadDataVerifier {
   /** Records a completed write. The write must still hold its range lock. */
   public void written(SectorRange range) {
     if (checksums.get().isPresent()) {

@@ -48,7 +48,7 @@ public final class ArrayIoPath {
   private final DataIntegrityHook verifier;
   private final ReadMemberSelector readers;
   private final ClientIoResyncHook guard;
-  private final CorruptReadCheck misreads;
+  private final ReadDataVerifier misreads;
   private final AllocationMapReader extents;
   private final WriteIntentBitmap bitmap;
   private final MaxMemberSectorSize unit;
@@ -75,7 +75,7 @@ public final class ArrayIoPath {
       ReadRepair repair,
       DataIntegrityHook verifier,
       ClientIoResyncHook guard,
-      CorruptReadCheck misreads,
+      ReadDataVerifier misreads,
       AllocationMapReader extents) {
     this.members = members;
     this.gate = gate;
@@ -132,7 +132,7 @@ public final class ArrayIoPath {
     return guard;
   }
 
-  CorruptReadCheck misreads() {
+  ReadDataVerifier misreads() {
     return misreads;
   }
 

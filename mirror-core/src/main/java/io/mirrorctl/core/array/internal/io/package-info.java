@@ -10,7 +10,7 @@
  *
  * <p>Higher-level features attach through interfaces, which do not affect requests while the
  * feature is off. Checksums implement {@link DataIntegrityHook}, {@link ClientIoResyncHook}, {@link
- * CorruptReadCheck}, {@link AllocationMapReader} and {@link ReadRepairDataVerifier}. Atomic writes
+ * ReadDataVerifier}, {@link AllocationMapReader} and {@link ReadRepairDataVerifier}. Atomic writes
  * implement {@link AtomicWriteExecutor} and {@link InterruptedWriteOverlay}.
  *
  * <p>Not API: may change in any release.

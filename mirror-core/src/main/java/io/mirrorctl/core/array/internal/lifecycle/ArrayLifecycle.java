@@ -11,7 +11,7 @@ import io.mirrorctl.core.array.internal.assembly.AssembledArrayState;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
 import io.mirrorctl.core.array.internal.assembly.MissingMembers;
 import io.mirrorctl.core.array.internal.atomic.AtomicWriteCrashRecovery;
-import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.management.PendingMemberChange;
@@ -66,7 +66,7 @@ public final class ArrayLifecycle {
   private final PendingMemberChange proposed;
   private final Consumer<ArrayEvent> events;
   private final Env env;
-  private final ArrayChecksums checksums;
+  private final ArrayChecksumManager checksums;
   private final ArrayStartupMetadataWriter start;
   private final ArrayShutdownMetadataWriter stop;
   private final MemberSetManager members;
@@ -106,7 +106,7 @@ public final class ArrayLifecycle {
       ClusterPort cluster,
       Env env,
       AssembledArrayState assembly,
-      ArrayChecksums checksums,
+      ArrayChecksumManager checksums,
       AtomicWriteCrashRecovery replay,
       ArrayStartupMetadataWriter start,
       ArrayShutdownMetadataWriter stop,

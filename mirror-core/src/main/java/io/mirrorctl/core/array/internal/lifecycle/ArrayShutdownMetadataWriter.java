@@ -5,7 +5,7 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.NextBitmap;
 import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
-import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.io.ArrayIoPath;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.member.DiskSizeCompatibilityChecker;
@@ -36,7 +36,7 @@ public final class ArrayShutdownMetadataWriter {
   private final MemberWriteDispatcher writes;
   private final WriteIntentBitmap bitmap;
   private final RedoAreaReservation redo;
-  private final ArrayChecksums checksums;
+  private final ArrayChecksumManager checksums;
   private final MemberSetManager members;
   private final ClusterPort cluster;
   private final ArrayIoPath data;
@@ -55,7 +55,7 @@ public final class ArrayShutdownMetadataWriter {
       ClusterPort cluster,
       ArrayIoPath data,
       RedoAreaReservation redo,
-      ArrayChecksums checksums) {
+      ArrayChecksumManager checksums) {
     this.access = access;
     this.kind = kind;
     this.sectorSize = sectorSize;

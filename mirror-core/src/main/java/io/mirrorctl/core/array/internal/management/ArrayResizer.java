@@ -5,7 +5,7 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.Members;
 import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
-import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
@@ -48,7 +48,7 @@ public final class ArrayResizer {
   private final BitmapSlotStorage storage;
   private final SuperblockWriter superblocks;
   private final ClusterPort cluster;
-  private final ArrayChecksums checksums;
+  private final ArrayChecksumManager checksums;
   private final RedoAreaReservation redo;
 
   public ArrayResizer(
@@ -62,7 +62,7 @@ public final class ArrayResizer {
       BitmapSlotStorage storage,
       SuperblockWriter superblocks,
       ClusterPort cluster,
-      ArrayChecksums checksums,
+      ArrayChecksumManager checksums,
       RedoAreaReservation redo) {
     this.access = access;
     this.kind = kind;

@@ -6,7 +6,7 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
 import io.mirrorctl.core.array.internal.assembly.RollbackDetection;
-import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.DiskSizeCompatibilityChecker;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
@@ -67,7 +67,7 @@ public final class NewMemberDiskInitializer {
   private final DiskIdentityMonitor expected;
   private final ClusterPort cluster;
   private final Env env;
-  private final ArrayChecksums checksums;
+  private final ArrayChecksumManager checksums;
 
   public NewMemberDiskInitializer(
       String name,
@@ -84,7 +84,7 @@ public final class NewMemberDiskInitializer {
       DiskIdentityMonitor expected,
       ClusterPort cluster,
       Env env,
-      ArrayChecksums checksums) {
+      ArrayChecksumManager checksums) {
     this.name = name;
     this.uuid = uuid;
     this.kind = kind;

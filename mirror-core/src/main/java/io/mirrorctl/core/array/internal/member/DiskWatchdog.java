@@ -2,7 +2,7 @@ package io.mirrorctl.core.array.internal.member;
 
 import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ShutdownListener.Vote;
+import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;

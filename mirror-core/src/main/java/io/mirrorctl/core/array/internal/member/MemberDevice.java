@@ -11,10 +11,10 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DelegatingBlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DiskServerSessionRecovery;
+import io.mirrorctl.core.block.DiskServerShutdownListener;
+import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LeasedDevice;
-import io.mirrorctl.core.block.ShutdownListener;
-import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -325,7 +325,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
   /** Starts forwarding the shutdown announcements of the disk's server to the array. */
   public void followShutdowns() {
     onShutdown(
-        new ShutdownListener() {
+        new DiskServerShutdownListener() {
           @Override
           public Vote announced() {
             stopping = true;

@@ -5,7 +5,7 @@ import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.block.ShutdownListener.Vote;
+import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.core.readd.ReAddStatus;

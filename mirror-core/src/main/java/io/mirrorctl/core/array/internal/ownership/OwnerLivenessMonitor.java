@@ -2,8 +2,8 @@ package io.mirrorctl.core.array.internal.ownership;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ArrayOwnerIdentity;
-import io.mirrorctl.core.format.OwnershipClaimBlock;
 import io.mirrorctl.core.format.OwnershipClaimReadResult;
+import io.mirrorctl.core.format.OwnershipRecord;
 import java.io.InterruptedIOException;
 import java.time.Duration;
 import java.util.HashMap;
@@ -119,7 +119,7 @@ final class OwnerLivenessMonitor {
    */
   boolean isForeign(OwnershipClaimReadResult read) {
     return switch (read) {
-      case OwnershipClaimReadResult.Valid(OwnershipClaimBlock block) ->
+      case OwnershipClaimReadResult.Valid(OwnershipRecord block) ->
           block.array().equals(array) && !block.owner().ensemble().equals(own.ensemble());
       case OwnershipClaimReadResult.Unsupported _ -> true;
       case OwnershipClaimReadResult.Absent _, OwnershipClaimReadResult.Corrupt _ -> false;
@@ -130,14 +130,14 @@ final class OwnerLivenessMonitor {
    * Returns whether the claim block belongs to an owner that may share the array with this node.
    */
   boolean isHeldByOwn(OwnershipClaimReadResult read) {
-    return read instanceof OwnershipClaimReadResult.Valid(OwnershipClaimBlock block)
+    return read instanceof OwnershipClaimReadResult.Valid(OwnershipRecord block)
         && block.isHeld()
         && block.array().equals(array)
         && block.owner().ensemble().equals(own.ensemble());
   }
 
   private static boolean isHeld(OwnershipClaimReadResult read) {
-    return !(read instanceof OwnershipClaimReadResult.Valid(OwnershipClaimBlock block))
+    return !(read instanceof OwnershipClaimReadResult.Valid(OwnershipRecord block))
         || block.isHeld();
   }
 
@@ -151,7 +151,7 @@ final class OwnerLivenessMonitor {
    * unknown.
    */
   static int intervalMillis(OwnershipClaimReadResult read) {
-    return block(read).map(OwnershipClaimBlock::intervalMillis).orElse(UNKNOWN_INTERVAL_MILLIS);
+    return block(read).map(OwnershipRecord::intervalMillis).orElse(UNKNOWN_INTERVAL_MILLIS);
   }
 
   /**
@@ -170,8 +170,8 @@ final class OwnerLivenessMonitor {
   }
 
   /** Returns the block if it can be decoded. */
-  static Optional<OwnershipClaimBlock> block(OwnershipClaimReadResult read) {
-    return read instanceof OwnershipClaimReadResult.Valid(OwnershipClaimBlock block)
+  static Optional<OwnershipRecord> block(OwnershipClaimReadResult read) {
+    return read instanceof OwnershipClaimReadResult.Valid(OwnershipRecord block)
         ? Optional.of(block)
         : Optional.empty();
   }

@@ -13,8 +13,8 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ArrayOwnerIdentity;
 import io.mirrorctl.core.format.OwnershipClaimArea;
-import io.mirrorctl.core.format.OwnershipClaimBlock;
 import io.mirrorctl.core.format.OwnershipClaimReadResult;
+import io.mirrorctl.core.format.OwnershipRecord;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -105,7 +105,7 @@ public final class OwnershipClaimManager {
       return area.read(member().device());
     }
 
-    void write(OwnershipClaimBlock block, Set<WriteOption> options) throws IOException {
+    void write(OwnershipRecord block, Set<WriteOption> options) throws IOException {
       area.write(member().device(), block, options);
     }
   }
@@ -284,10 +284,10 @@ public final class OwnershipClaimManager {
           OwnershipClaimReadResult read = reads.get(number);
           boolean gone = watch.isForeign(read) || (alone && watch.isHeldByOwn(read));
           if (gone && number != slot) {
-            place.write(block(number, OwnershipClaimBlock.State.RELEASED), WriteOption.NONE);
+            place.write(block(number, OwnershipRecord.State.RELEASED), WriteOption.NONE);
           }
         }
-        place.write(block(slot, OwnershipClaimBlock.State.HELD), WriteOption.NONE);
+        place.write(block(slot, OwnershipRecord.State.HELD), WriteOption.NONE);
         place.member().flush();
         marked.add(place.member());
         done = true;
@@ -388,7 +388,7 @@ public final class OwnershipClaimManager {
       // An unknown claim in this node's slot is not overwritten yet. Such a claim is left over on a
       // member that has only just been added.
       if (!unknown) {
-        place.write(block(slot, OwnershipClaimBlock.State.HELD), WriteOption.NONE);
+        place.write(block(slot, OwnershipRecord.State.HELD), WriteOption.NONE);
         marked.add(place.member());
       }
       failing.remove(place.member());
@@ -406,9 +406,7 @@ public final class OwnershipClaimManager {
         other.place().member(),
         describeOwner(other));
     if (other.slot() != slot) {
-      other
-          .place()
-          .write(block(other.slot(), OwnershipClaimBlock.State.RELEASED), WriteOption.NONE);
+      other.place().write(block(other.slot(), OwnershipRecord.State.RELEASED), WriteOption.NONE);
     }
   }
 
@@ -440,7 +438,7 @@ public final class OwnershipClaimManager {
     for (ClaimLocation place : locations()) {
       if (place.leg().receives() && taken && !overruled) {
         try {
-          place.write(block(dead, OwnershipClaimBlock.State.RELEASED), WriteOption.NONE);
+          place.write(block(dead, OwnershipRecord.State.RELEASED), WriteOption.NONE);
         } catch (IOException e) {
           failed(place, e);
         }
@@ -477,7 +475,7 @@ public final class OwnershipClaimManager {
       boolean hangs = busy.contains(place.member());
       if (marked.contains(place.member()) && place.leg().receives() && !hangs) {
         try {
-          place.write(block(slot, OwnershipClaimBlock.State.RELEASED), WriteOption.ONLY_DURABLE);
+          place.write(block(slot, OwnershipRecord.State.RELEASED), WriteOption.ONLY_DURABLE);
         } catch (IOException e) {
           failed(place, e);
         }
@@ -495,8 +493,8 @@ public final class OwnershipClaimManager {
     return places;
   }
 
-  private OwnershipClaimBlock block(int of, OwnershipClaimBlock.State state) {
-    return new OwnershipClaimBlock(
+  private OwnershipRecord block(int of, OwnershipRecord.State state) {
+    return new OwnershipRecord(
         array,
         of,
         owner,
@@ -541,7 +539,7 @@ public final class OwnershipClaimManager {
             last);
   }
 
-  private static Instant time(OwnershipClaimBlock block) {
+  private static Instant time(OwnershipRecord block) {
     return Instant.ofEpochSecond(block.writtenMillis() / 1000);
   }
 }

@@ -8,7 +8,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.PeerChecksumRequestHandler;
 import io.mirrorctl.core.array.internal.atomic.DeadNodeAtomicWriteReplayer;
-import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.RangeLock;
@@ -73,7 +73,7 @@ public final class PeerRequestHandler implements ArrayControl {
   private final WriteIntentBitmap bitmap;
   private final PendingMemberChange proposed;
   private final RemovedDiskIoTracker removed;
-  private final ArrayChecksums checksums;
+  private final ArrayChecksumManager checksums;
   private final ArrayLifecycle use;
   private final DeadNodeAtomicWriteReplayer redo;
 
@@ -104,7 +104,7 @@ public final class PeerRequestHandler implements ArrayControl {
       ClusterPort cluster,
       Env env,
       RemovedDiskIoTracker removed,
-      ArrayChecksums checksums,
+      ArrayChecksumManager checksums,
       DeadNodeAtomicWriteReplayer redo,
       ArrayLifecycle use) {
     this.unit = unit;

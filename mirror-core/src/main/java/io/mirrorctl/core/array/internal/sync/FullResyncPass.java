@@ -4,7 +4,7 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.SyncWork;
-import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
 import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
@@ -36,7 +36,7 @@ public final class FullResyncPass {
   private final ResyncThreadCoordinator syncGate;
   private final MemberSetManager members;
   private final ResyncRangeCopier copy;
-  private final ArrayChecksums checksums;
+  private final ArrayChecksumManager checksums;
   private final WriteIntentBitmap bitmap;
   private final long unitSectors;
   private final MemberSet set;
@@ -83,7 +83,7 @@ public final class FullResyncPass {
       WriteIntentBitmap bitmap,
       ClusterPort cluster,
       ResyncRangeCopier copy,
-      ArrayChecksums checksums,
+      ArrayChecksumManager checksums,
       MemberSet set,
       long losses,
       long deaths) {

@@ -2,7 +2,7 @@ package io.mirrorctl.core.array.internal.sync;
 
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.PostLeaseWriteImpact;
-import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.ChecksumBlockSectorConverter;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
 import io.mirrorctl.core.array.internal.integrity.MemberCopyReconciler;
@@ -70,7 +70,7 @@ public final class ResyncRangeCopier {
   private final MemberSetManager members;
   private final MemberIoQuiesceGate gate;
   private final ReadRepair repair;
-  private final ArrayChecksums checksums;
+  private final ArrayChecksumManager checksums;
   private final ReadBalancingStrategy policy;
   private final LateWriteRanges late;
   private final Executor io;
@@ -86,7 +86,7 @@ public final class ResyncRangeCopier {
       ClusterPort cluster,
       Env env,
       ReadRepair repair,
-      ArrayChecksums checksums) {
+      ArrayChecksumManager checksums) {
     this.unit = unit;
     this.ranges = ranges;
     this.writes = writes;

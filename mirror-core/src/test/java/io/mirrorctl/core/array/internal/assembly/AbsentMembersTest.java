@@ -115,7 +115,7 @@ class AbsentMembersTest {
     List<SimDisk> bad =
         List.of(spoil(disks.get(0), Wrong.WIPED), spoil(disks.get(1), Wrong.DAMAGED));
 
-    assertThatThrownBy(() -> ArrayIdentity.read(bad))
+    assertThatThrownBy(() -> SharedArrayProperties.read(bad))
         .hasMessageContainingAll("disk0", Wrong.WIPED.cause, "disk1", Wrong.DAMAGED.cause);
   }
 

@@ -113,7 +113,7 @@ class PlantedChecksumBugsTest {
             bug(
                 "C11",
                 "checksums are re-enabled without invalidating the old pages",
-                "array/internal/integrity/ArrayChecksums",
+                "array/internal/integrity/ArrayChecksumManager",
                 "on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));",
                 "on.keeper().load(cluster.slot());"),
             "internal.integrity.ChecksumsTest#offStaysOffAndOnAgainTrustsNoOldPage",
@@ -126,7 +126,7 @@ class PlantedChecksumBugsTest {
                     "rangeHeld ? null : ranges.acquire(blocks)",
                     "offset >= 0 ? null : ranges.acquire(blocks)")
                 .with(
-                    "core/array/internal/integrity/ChecksumResyncIoGuard",
+                    "core/array/internal/integrity/UnsyncedBlockGuard",
                     "!ranges.isFree(range)",
                     "false"),
             "internal.integrity.ChecksumSchedulesTest#aReadThatSeesAWriteBeforeItsNoteWaitsForIt",
@@ -176,7 +176,7 @@ class PlantedChecksumBugsTest {
             bug(
                 "C9",
                 "a dead node's checksum marks are cleared instead of adopted",
-                "array/internal/integrity/ArrayChecksums",
+                "array/internal/integrity/ArrayChecksumManager",
                 "on.keeper().load(slot); on.keeper().replace(List.of(slot));",
                 "on.keeper().replace(List.of(slot));"),
             "internal.integrity.SharedChecksumsTest#theMarksOfADeadNodeAreTakenOver",

@@ -71,7 +71,7 @@ class PlantedRecoveryBugsTest {
         new Sought(
             PlantedBug.of(
                 "source7: a partial write discards a checksum unused",
-                "core/array/internal/integrity/ChecksumResyncIoGuard",
+                "core/array/internal/integrity/UnsyncedBlockGuard",
                 "if (kept.isPresent()) {",
                 "if (false) {"),
             SIMULATION,
@@ -103,7 +103,7 @@ class PlantedRecoveryBugsTest {
         new Sought(
             PlantedBug.of(
                 "source11: a read returns an incomplete write",
-                "core/array/internal/integrity/ChecksumResyncIoGuard",
+                "core/array/internal/integrity/UnsyncedBlockGuard",
                 "!ranges.isFree(range)",
                 "false"),
             "internal.integrity.RecoverySourceTest#aReadWaitsForAWriteThatOnlyOneMemberHas",

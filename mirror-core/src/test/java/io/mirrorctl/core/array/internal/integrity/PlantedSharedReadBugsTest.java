@@ -77,7 +77,7 @@ class PlantedSharedReadBugsTest {
         new Sought(
             PlantedBug.of(
                 "SR8: a write that is in flight when checksums start is not reported",
-                "core/array/internal/integrity/ArrayChecksums",
+                "core/array/internal/integrity/ArrayChecksumManager",
                 "ranges.inUse().forEach(on.table()::invalidate);",
                 ""),
             "internal.integrity.SharedChecksumChangesTest#aWriteThatBeganBeforeTheSwitchIsMarked",
@@ -101,7 +101,7 @@ class PlantedSharedReadBugsTest {
         new Sought(
             PlantedBug.of(
                 "SR11: a node resumes I/O before it enables checksum marks for its writes",
-                "core/array/internal/integrity/ArrayChecksums",
+                "core/array/internal/integrity/ArrayChecksumManager",
                 "on.coverage().markedByPeer(0); kept = Optional.of(on);",
                 ""),
             "internal.integrity.SharedChecksumChangesTest#allNodesFollowOffAndOn",
@@ -109,7 +109,7 @@ class PlantedSharedReadBugsTest {
         new Sought(
             PlantedBug.of(
                 "SR12: a grow copies the checksum marks before I/O is suspended",
-                "core/array/internal/integrity/ArrayChecksums",
+                "core/array/internal/integrity/ArrayChecksumManager",
                 "move.copyPages();",
                 "move.copyPages(); move.resizing(members.current());"),
             "internal.integrity.SharedChecksumChangesTest#marksThatAreSetJustBeforeTheHoldAreMoved",

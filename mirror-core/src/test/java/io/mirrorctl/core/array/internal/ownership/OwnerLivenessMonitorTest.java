@@ -7,9 +7,9 @@ import static io.mirrorctl.core.array.internal.ownership.OwnerLivenessMonitor.Cl
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.format.ArrayOwnerIdentity;
-import io.mirrorctl.core.format.OwnershipClaimBlock;
-import io.mirrorctl.core.format.OwnershipClaimBlock.State;
 import io.mirrorctl.core.format.OwnershipClaimReadResult;
+import io.mirrorctl.core.format.OwnershipRecord;
+import io.mirrorctl.core.format.OwnershipRecord.State;
 import java.util.List;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
@@ -27,7 +27,7 @@ class OwnerLivenessMonitorTest {
 
   private static OwnershipClaimReadResult held(UUID array, ArrayOwnerIdentity owner, long counter) {
     return new OwnershipClaimReadResult.Valid(
-        new OwnershipClaimBlock(array, 0, owner, State.HELD, 1, 2000, counter, 0));
+        new OwnershipRecord(array, 0, owner, State.HELD, 1, 2000, counter, 0));
   }
 
   private OwnerLivenessMonitor.ClaimState look(OwnershipClaimReadResult read) {
@@ -90,7 +90,7 @@ class OwnerLivenessMonitorTest {
   void releasedClaimsAndClaimsOfAnEarlierArrayOnTheDiskAreIgnored() {
     var released =
         new OwnershipClaimReadResult.Valid(
-            new OwnershipClaimBlock(ARRAY, 0, OTHER, State.RELEASED, 1, 2000, 1, 0));
+            new OwnershipRecord(ARRAY, 0, OTHER, State.RELEASED, 1, 2000, 1, 0));
     assertThat(look(released)).isEqualTo(NOTHING);
     assertThat(watch.isForeign(released)).as("but they show who was here last").isTrue();
     assertThat(look(held(new UUID(9, 9), OTHER, 1))).isEqualTo(NOTHING);

@@ -24,8 +24,8 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.OwnershipClaimArea;
-import io.mirrorctl.core.format.OwnershipClaimBlock;
 import io.mirrorctl.core.format.OwnershipClaimReadResult;
+import io.mirrorctl.core.format.OwnershipRecord;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
@@ -93,7 +93,7 @@ class OwnershipClaimManagerTest {
     return MemberMetadata.read(disk).claimArea().orElseThrow();
   }
 
-  private OwnershipClaimBlock claim(int disk, int slot) throws IOException {
+  private OwnershipRecord claim(int disk, int slot) throws IOException {
     SimDisk device = disks.get(disk);
     return ((OwnershipClaimReadResult.Valid) area(device).read(device).get(slot)).block();
   }

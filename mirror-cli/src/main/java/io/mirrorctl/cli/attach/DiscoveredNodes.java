@@ -1,0 +1,113 @@
+package io.mirrorctl.cli.attach;
+
+import io.mirrorctl.cli.command.base.WaitReasonPrinter;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.NbdClientTls;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.KnownServerAddresses;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Supplier;
+
+/**
+ * The nodes through which an array can be attached, as reported by the local node.
+ *
+ * @param nodes the local node, followed by the other nodes of its cluster if the array is shared
+ * @param tls the local node's client certificates
+ */
+record DiscoveredNodes(List<NbdUri> nodes, NbdClientTls tls) {
+  private static final Duration RETRY_INTERVAL = Duration.ofSeconds(1);
+
+  /**
+   * Queries the local node.
+   *
+   * @param wait whether to retry until the node is running and has joined its cluster
+   */
+  static DiscoveredNodes run(
+      Supplier<NodeClient> local, String array, boolean wait, Console console)
+      throws IOException, InterruptedException {
+    boolean reported = false;
+    while (true) {
+      NodeClient node = local.get();
+      try (var _ =
+          WaitReasonPrinter.with(console, node)) { // A starting node replies when it is ready.
+        return query(node, array);
+      } catch (CommandException | NodeClient.NodeEnded e) {
+        ExitCode code = CommandFailure.of(e).code();
+        String reason =
+            e.getMessage()
+                + (code == ExitCode.NO_NODE ? ", or the address of a node with --nbd" : "");
+        if (!wait || code == ExitCode.USAGE) {
+          throw new CommandException(code, reason, e);
+        }
+        if (!reported) {
+          console.note("%s: waits for a node: %s", array, reason);
+          reported = true;
+        }
+      }
+      Env.system().sleep(RETRY_INTERVAL);
+    }
+  }
+
+  static DiscoveredNodes query(NodeClient node, String array)
+      throws IOException, InterruptedException {
+    List<String> own = node.ask(new NodeRequest.NbdAddresses());
+    if (own.isEmpty()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "the node serves no arrays over NBD; restart it with --nbd ADDR, or pass"
+              + " the address of another node to this command with --nbd");
+    }
+    Optional<KnownServerAddresses> topology = topology(node, array);
+    boolean tls = topology.filter(KnownServerAddresses::requiresTls).isPresent();
+    List<NbdUri> nodes = new ArrayList<>();
+    own.forEach(address ->
+        nodes.add(new NbdUri(tls, uri(address, array).address(), array, Optional.empty())));
+    // On another node, the name of an array that is not shared would refer to different data.
+    topology
+        .filter(known -> known.sharedArrays().contains(array))
+        .ifPresent(known -> known.peers().forEach(peer -> nodes.add(uri(peer, array))));
+    return new DiscoveredNodes(
+        nodes, topology.map(KnownServerAddresses::clientTls).orElse(NbdClientTls.DEFAULT));
+  }
+
+  /**
+   * Returns the cluster topology that the node reports. Returns empty if the node runs an earlier
+   * release. For a non-clustered array, the result is also empty if the node is out of its cluster.
+   */
+  private static Optional<KnownServerAddresses> topology(NodeClient node, String array)
+      throws IOException, InterruptedException {
+    try {
+      return Optional.of(node.ask(new NodeRequest.Discover()));
+    } catch (CommandException e) {
+      if (e.code() != ExitCode.USAGE
+          && node.ask(new NodeRequest.Detail(array)).bitmap().kind().equals("clustered")) {
+        throw e;
+      }
+      return Optional.empty();
+    }
+  }
+
+  /** Returns the URI of an array at a node's address or URL. */
+  static NbdUri uri(String address, String array) {
+    if (NbdUri.hasNbdScheme(address)) {
+      NbdUri uri = NbdUri.parse(address);
+      return new NbdUri(uri.tls(), uri.address(), array, uri.tlsHostname());
+    }
+    Endpoint endpoint = Endpoint.parse(address);
+    if (endpoint instanceof Endpoint.Tcp(String host, int port) && host.isEmpty()) {
+      endpoint = new Endpoint.Tcp("localhost", port);
+    }
+    return new NbdUri(false, endpoint, array, Optional.empty());
+  }
+}

@@ -1,0 +1,225 @@
+package io.mirrorctl.cli.command.array;
+
+import io.mirrorctl.cli.command.base.SyncProgressDisplay;
+import io.mirrorctl.cli.output.CommandOutputReport;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.SyncState;
+import java.util.List;
+import java.util.Locale;
+import java.util.function.Function;
+import java.util.stream.Collectors;
+import org.jspecify.annotations.Nullable;
+
+/** Builds the reports that describe the state of a node's array. */
+final class ArrayStatusFormatter {
+  private ArrayStatusFormatter() {}
+
+  /**
+   * Returns the full report for an array.
+   *
+   * @param more additional information about the array
+   */
+  static CommandOutputReport detail(ArrayDetail array, CommandOutputReport more) {
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
+            .field("name", "Array", array.name())
+            .field("setName", "Name in superblocks", array.setName())
+            .field("uuid", "UUID", array.uuid())
+            .field("level", "Level", array.level())
+            .field("sizeBytes", "Size", array.sizeBytes(), size(array.sizeBytes()))
+            .field("state", "State", array.state(), state(array))
+            .data("readOnly", array.readOnly())
+            .field("events", "Events", array.events())
+            .field("raidDisks", "Members wanted", array.raidDisks())
+            .data("logicalBlockBytes", array.logicalBlockBytes())
+            .text("Bitmap", bitmap(array))
+            .group("bitmap", bitmapData(array.bitmap()));
+    if (array.logicalBlockBytes() != 0) {
+      report.text("Logical block", array.logicalBlockBytes() + " bytes");
+    }
+    addChecksums(report, array);
+    if (array.slots().size() > 1) {
+      report.text("Slots", slots(array.slots()));
+    }
+    array.sync().ifPresent(sync -> report.text("Sync", sync(sync)));
+    array.notices().forEach(notice -> report.text("Note", notice));
+    return report
+        .group("sync", array.sync().map(ArrayStatusFormatter::syncData))
+        .data("notices", array.notices())
+        .addAll(more)
+        .line("")
+        .table("members", array.members().stream().map(ArrayStatusFormatter::member).toList())
+        .items("slots", array.slots().stream().map(ArrayStatusFormatter::slot).toList())
+        .build();
+  }
+
+  private static void addChecksums(CommandOutputReport.Builder report, ArrayDetail array) {
+    if (array.checksums().isEmpty()) {
+      report.data("checksums", null);
+      return;
+    }
+    ArrayDetail.ChecksumState on = array.checksums().get();
+    report
+        .text("Checksums", checksums(array))
+        .group(
+            "checksums",
+            CommandOutputReport.builder()
+                .data("coveredBytes", on.coveredBytes())
+                .data("verifyReads", on.verifyReads())
+                .data("unresolvedBlocks", on.unresolvedBlocks())
+                .build());
+    if (on.unresolvedBlocks() > 0) {
+      report.text(
+          "Unresolved",
+          "a block with no correct copy was found %s; mirrorctl check %s lists the remaining damage"
+              .formatted(
+                  on.unresolvedBlocks() == 1 ? "once" : on.unresolvedBlocks() + " times",
+                  array.name()));
+    }
+  }
+
+  /** Returns a human-readable description of an array's checksum coverage. */
+  static String checksums(ArrayDetail array) {
+    return array
+        .checksums()
+        .map(on ->
+            "on, %d %% covered, %s"
+                .formatted(100 * on.coveredBytes() / array.sizeBytes(), verified(on.verifyReads())))
+        .orElse("off");
+  }
+
+  /** Returns a human-readable description of a {@code verifyReads} value. */
+  static String verified(String reads) {
+    return reads.equals("none") ? "reads are not verified" : reads + " reads are verified";
+  }
+
+  private static String wrongBlocks(long count) {
+    return "%d wrong %s".formatted(count, count == 1 ? "block" : "blocks");
+  }
+
+  /** Returns the node of each slot, such as {@code 0 n1, 1 n2}. */
+  static String slots(List<ArrayDetail.Slot> slots) {
+    return slots.stream()
+        .map(slot ->
+            "%d %s%s"
+                .formatted(
+                    slot.slot(),
+                    slot.node(),
+                    slot.state().equals("active") ? "" : " (" + slot.state() + ")"))
+        .collect(Collectors.joining(", "));
+  }
+
+  static CommandOutputReport slot(ArrayDetail.Slot slot) {
+    return CommandOutputReport.builder()
+        .data("slot", slot.slot())
+        .data("node", slot.node())
+        .data("state", slot.state())
+        .data("dirtyChunks", slot.dirtyChunks())
+        .build();
+  }
+
+  private static CommandOutputReport bitmapData(ArrayDetail.Bitmap bitmap) {
+    return CommandOutputReport.builder()
+        .data("kind", bitmap.kind())
+        .data("chunkBytes", bitmap.chunkBytes())
+        .build();
+  }
+
+  private static String size(long bytes) {
+    return "%d (%s)".formatted(bytes, ByteSize.text(bytes));
+  }
+
+  private static String state(ArrayDetail array) {
+    return array.readOnly() ? array.state() + ", read-only" : array.state();
+  }
+
+  private static String bitmap(ArrayDetail array) {
+    return array.bitmap().kind().equals("none")
+        ? "none"
+        : "%s, chunks of %s, %s"
+            .formatted(
+                array.bitmap().kind(),
+                ByteSize.text(array.bitmap().chunkBytes()),
+                array.slots().stream()
+                    .filter(slot -> slot.dirtyChunks().isPresent())
+                    .map(slot ->
+                        "%d dirty in slot %d"
+                            .formatted(slot.dirtyChunks().getAsLong(), slot.slot()))
+                    .collect(Collectors.joining(", ")));
+  }
+
+  private static CommandOutputReport member(ArrayDetail.Member member) {
+    return CommandOutputReport.builder()
+        .field("index", "Role", member.index(), member.index() < 0 ? "-" : "" + member.index())
+        .field("state", "State", member.state(), stateOf(member))
+        .field("readErrors", "Read errors", member.readErrors())
+        .field("path", "Disk", member.path())
+        .data("badBytes", member.badBytes())
+        .data("wrongBlocks", member.wrongBlocks())
+        .data("writeMostly", member.writeMostly())
+        .field("cause", "", member.cause())
+        .build();
+  }
+
+  private static String stateOf(ArrayDetail.Member member) {
+    return member.state()
+        + (member.badBytes() > 0 ? ", " + ByteSize.text(member.badBytes()) + " bad" : "")
+        + (member.wrongBlocks() > 0 ? ", " + wrongBlocks(member.wrongBlocks()) : "")
+        + (member.writeMostly() ? ", write-mostly" : "")
+        + member.cause().map(cause -> ": " + cause).orElse("");
+  }
+
+  /** Returns a human-readable description of the sync activity. */
+  static String sync(SyncState sync) {
+    if (sync.node().isPresent()) {
+      return sync.description();
+    }
+    return String.format(Locale.ROOT, "%s %.1f %%, ", sync.action(), sync.percent())
+        + SyncProgressDisplay.speed(sync);
+  }
+
+  /**
+   * Prints the state of an array after a change.
+   *
+   * @param deed returns a human-readable description of the change; null if the array's state
+   *     already shows it
+   */
+  static ExitCode outcome(
+      Console console, ArrayDetail array, @Nullable Function<ArrayDetail, String> deed) {
+    if (deed != null && console.isHumanReadable()) {
+      console.print(CommandOutputReport.builder().line(deed.apply(array)).build());
+    }
+    console.print(
+        console.isHumanReadable()
+            ? summary(array)
+            : detail(array, CommandOutputReport.builder().build()));
+    return ExitCode.DONE;
+  }
+
+  private static CommandOutputReport summary(ArrayDetail array) {
+    long inSync = array.members().stream().filter(m -> m.state().equals("in-sync")).count();
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
+            .line(
+                "%s: %s, %d of %d members in sync"
+                    .formatted(array.name(), state(array), inSync, array.raidDisks()));
+    array.notices().forEach(notice -> report.line("note: " + notice));
+    return report.build();
+  }
+
+  static CommandOutputReport syncData(SyncState sync) {
+
+    return CommandOutputReport.builder()
+        .data("action", sync.work())
+        .data("node", sync.node())
+        .data("percent", sync.percent())
+        .data("bytesPerSecond", sync.bytesPerSecond())
+        .data("etaSeconds", sync.etaSeconds() < 0 ? null : sync.etaSeconds())
+        .data("paused", sync.paused())
+        .data("mismatchBytes", sync.mismatchBytes())
+        .build();
+  }
+}

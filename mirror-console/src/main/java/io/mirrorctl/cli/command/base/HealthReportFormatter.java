@@ -1,0 +1,88 @@
+package io.mirrorctl.cli.command.base;
+
+import com.google.common.base.Strings;
+import io.mirrorctl.cli.output.CommandOutputReport;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.DurationFormatter;
+import io.mirrorctl.cli.output.OutputSeverity;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.Severity;
+import java.time.ZoneId;
+import java.time.format.DateTimeFormatter;
+import java.util.List;
+
+/** The renderer of the problem list that the {@code status} and {@code why} commands print. */
+public final class HealthReportFormatter {
+  private static final String INDENT = " ".repeat(10);
+  private static final DateTimeFormatter TIME =
+      DateTimeFormatter.ofPattern("yyyy-MM-dd HH:mm:ss").withZone(ZoneId.systemDefault());
+
+  private HealthReportFormatter() {}
+
+  /**
+   * Returns a report of the node's problems. The human-readable form is empty if nothing is wrong.
+   */
+  public static CommandOutputReport of(Health health, Console console) {
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
+    if (!console.isHumanReadable()) {
+      return report
+          .data("health", health.status())
+          .items("problems", health.problems().stream().map(HealthReportFormatter::data).toList())
+          .data("stale", health.stale())
+          .build();
+    }
+    for (Problem problem : health.problems()) {
+      long age = Math.max(0, Env.system().wallClock().millis() - problem.since().toEpochMilli());
+      String reporters =
+          problem.nodes().equals(List.of(health.node()))
+              ? ""
+              : ", reported by " + String.join(", ", problem.nodes());
+      report
+          .line("")
+          .line(
+              "%-10s%s".formatted(problem.severity().name(), problem.message()),
+              tone(problem.severity()))
+          .line(
+              "%s[%s] since %s (%s)%s"
+                  .formatted(
+                      INDENT,
+                      problem.code(),
+                      TIME.format(problem.since()),
+                      DurationFormatter.text(age),
+                      reporters))
+          .line(INDENT + problem.advice());
+      String where =
+          problem.nodes().contains(health.node())
+              ? ""
+              : "  # on node " + String.join(" or ", problem.nodes());
+      problem.command().ifPresent(command -> report.line(INDENT + "  " + command + where));
+    }
+    health.stale().forEach(reason -> report.line("").line("NOTE      " + reason));
+    return report.build();
+  }
+
+  /** Returns the colour of a severity. */
+  public static OutputSeverity tone(Severity severity) {
+    return switch (severity) {
+      case DEBUG, INFO -> OutputSeverity.PLAIN;
+      case WARNING -> OutputSeverity.WARNING;
+      case CRITICAL -> OutputSeverity.BAD;
+    };
+  }
+
+  private static CommandOutputReport data(Problem problem) {
+    return CommandOutputReport.builder()
+        .data("code", problem.code())
+        .data("severity", problem.severity().toString())
+        .data("array", Strings.emptyToNull(problem.array()))
+        .data("subject", problem.subject())
+        .data("nodes", problem.nodes())
+        .data("since", problem.since().toString())
+        .data("message", problem.message())
+        .data("advice", problem.advice())
+        .data("command", problem.command())
+        .build();
+  }
+}

@@ -1,0 +1,659 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.MAX_VALUES_PER_PAGE;
+
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.Checksums;
+import io.mirrorctl.core.array.Checksums.Status;
+import io.mirrorctl.core.array.Checksums.Verify;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.PeerChecksumRequestHandler;
+import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier.CorruptionReporter;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.member.IoTask;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.AdminCommandLock;
+import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
+import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
+import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec.Label;
+import java.io.Closeable;
+import java.io.IOException;
+import java.util.BitSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.Set;
+import java.util.UUID;
+import java.util.function.Consumer;
+import java.util.stream.IntStream;
+
+/**
+ * The manager that turns an array's checksums on and off. Checksums identify the correct copy when
+ * the members differ; see docs/protocols/checksums.md.
+ *
+ * <p>A label, stored after the array's data, records that checksums are enabled. Each superblock
+ * states whether the program that wrote it maintains checksums. The checksums are valid as long as
+ * the superblocks of all in-sync members declare checksum support. Linux and earlier releases
+ * rewrite the superblocks before they write data. Using the array with Linux or an earlier release
+ * therefore invalidates the checksums, and they are recomputed afterwards.
+ *
+ * <p>Threading: any thread. While a thread turns checksums on or off, it locks the whole array and
+ * holds the resync permit (the exclusive right to copy data). Other nodes apply the change with
+ * {@link #applyPeerChange} while their I/O is paused.
+ */
+public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
+  private static final SectorRange WHOLE_ARRAY = new SectorRange(0, Long.MAX_VALUE);
+
+  private final ArrayAccessMode access;
+  private final UUID uuid;
+  private final BitmapKind kind;
+  private final MemberSetManager members;
+  private final MemberIoQuiesceGate gate;
+  private final RangeLock ranges;
+  private final ResyncThreadCoordinator syncGate;
+  private final AdminCommandLock commands;
+  private final MemberWriteDispatcher writes;
+  private final WriteIntentBitmap bitmap;
+  private final Consumer<ArrayEvent> events;
+  private final ClusterPort cluster;
+  private final Env env;
+  private final ChecksumSubsystemFactory factory;
+  private final SuperblockWriter superblocks;
+  private final CorruptionReporter wrongData;
+  private final DamageLog damage;
+  private final MemberCopyReconciler reconciler;
+  private final BackgroundChecksumUpdater work;
+  private volatile Optional<ChecksumSubsystem> kept = Optional.empty();
+  private volatile Verify verify = Verify.CACHED;
+
+  /** Whether the checksum label must be read again because another node has proposed a change. */
+  private volatile boolean labelMayChange;
+
+  public ArrayChecksumManager(
+      ArrayAccessMode access,
+      UUID uuid,
+      BitmapKind kind,
+      MemberSetManager members,
+      MemberIoQuiesceGate gate,
+      RangeLock ranges,
+      ResyncThreadCoordinator syncGate,
+      AdminCommandLock commands,
+      MemberWriteDispatcher writes,
+      WriteIntentBitmap bitmap,
+      SuperblockWriter superblocks,
+      Consumer<ArrayEvent> events,
+      ClusterPort cluster,
+      Env env,
+      DamageRecordStorage damageStorage,
+      ChecksumSubsystemFactory factory) {
+    this.access = access;
+    this.uuid = uuid;
+    this.kind = kind;
+    this.members = members;
+    this.gate = gate;
+    this.ranges = ranges;
+    this.syncGate = syncGate;
+    this.commands = commands;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.events = events;
+    this.cluster = cluster;
+    this.env = env;
+    this.factory = factory;
+    this.superblocks = superblocks;
+    this.damage =
+        new DamageLog(
+            damageStorage,
+            cluster,
+            access.isReadOnly(),
+            () -> SectorRange.coveringBytes(0, kept.isPresent() ? arrayBytes() : 0),
+            env);
+    this.reconciler = new MemberCopyReconciler(bitmap, damage, cluster.isShared());
+    this.wrongData = new CorruptionReporter(access.name(), events, env.ticker(), damage);
+    this.work = new BackgroundChecksumUpdater(bitmap, cluster, this);
+  }
+
+  public Optional<ChecksumSubsystem> kept() {
+    return kept;
+  }
+
+  public DamageLog damage() {
+    return damage;
+  }
+
+  public MemberCopyReconciler reconciler() {
+    return reconciler;
+  }
+
+  public CorruptionReporter wrongData() {
+    return wrongData;
+  }
+
+  boolean verifiesAll() {
+    return verify == Verify.ALL;
+  }
+
+  /** Implements {@link Checksums#work}. */
+  public BackgroundChecksumUpdater work() {
+    return work;
+  }
+
+  /** Implements {@link Checksums#status}. */
+  public Optional<Status> status() {
+    return kept.map(on ->
+        new Status(
+            on.coverage().coveredBytes(), verify, wrongData.byDisk(), wrongData.unresolved()));
+  }
+
+  /** Implements {@link Checksums#hasMarks}. */
+  public boolean hasMarks() {
+    return kept.filter(on -> on.table().hasMarks()).isPresent();
+  }
+
+  private int slots() {
+    return bitmap.header().slots();
+  }
+
+  private List<Integer> otherSlots() {
+    return IntStream.range(0, slots()).filter(s -> s != cluster.slot()).boxed().toList();
+  }
+
+  private Optional<Label> findLabel() {
+    return ChecksumStorage.labels(uuid, slots(), members.current()).stream().findFirst();
+  }
+
+  private ChecksumSubsystem createComponents(ChecksumArea area) {
+    return factory.create(area, wrongData);
+  }
+
+  /**
+   * Reads the checksum label during assembly, before any superblock is written.
+   *
+   * @param count whether the superblocks state that the checksums were maintained
+   * @return the label, to be passed to {@link #begin}
+   */
+  public Optional<Label> find(boolean count) throws IOException {
+    boolean mayBeWritten = access.isReadOnly() && kind == BitmapKind.CLUSTERED;
+    Optional<Label> label =
+        kind == BitmapKind.NONE || mayBeWritten ? Optional.empty() : findLabel();
+    if (count && label.isEmpty() && !cluster.otherSlots().isEmpty()) {
+      throw ArrayException.failed(
+          "other nodes maintain checksums for the array, but no disk has a readable"
+              + " checksum label; stop it on all nodes, and assemble it again");
+    }
+    Optional<Label> counting = label.filter(_ -> count);
+    cluster.keepsChecksums(counting.isPresent());
+    superblocks.keepsChecksums(counting.map(Label::area));
+    return label;
+  }
+
+  /**
+   * Activates the checksums. Must be called before any data is written.
+   *
+   * @return notices for the operator
+   */
+  public List<String> begin(Optional<Label> label, boolean count) throws IOException {
+    // Linux clears the superblock flag from which count is derived, and the label is lost if mdadm
+    // resizes the array.
+    boolean expected = count || superblocks.areChecksumsPending();
+    superblocks.checksumsPending(false);
+    boolean isAlone = cluster.otherSlots().isEmpty();
+    if (label.isPresent() && count) {
+      verify = verifyOf(label.get());
+      load(createComponents(label.get().area()), isAlone);
+      return List.of();
+    }
+    if (access.isReadOnly() || !isAlone || (label.isEmpty() && !expected)) {
+      return List.of();
+    }
+    String reason =
+        label.isPresent() ? recomputeIfPossible(label.get()) : explainMissingLabel(count);
+    events.accept(new ArrayEvent.ChecksumsVoid(reason));
+    return List.of(reason);
+  }
+
+  private String explainMissingLabel(boolean wereMaintained) {
+    if (kind == BitmapKind.NONE) {
+      return "checksums are off, because another program removed the write-intent bitmap; after mirrorctl grow %s --bitmap internal, %s"
+          .formatted(access.name(), enableHint());
+    }
+    return wereMaintained
+        ? "checksums are off, because no disk has a readable checksum label; " + enableHint()
+        : "checksums are off, because another program resized or changed the array, or a resize was interrupted; "
+            + enableHint();
+  }
+
+  private void load(ChecksumSubsystem on, boolean isAlone) throws IOException {
+    List<Integer> adopted = isAlone ? otherSlots() : List.of();
+    on.keeper().load(cluster.slot());
+    for (int slot : adopted) {
+      on.keeper().load(slot);
+    }
+    if (!access.isReadOnly()) {
+      on.keeper().replace(adopted);
+      if (isAlone) {
+        on.storage().writeLabel(Optional.of(new Label(on.area(), verifiesAll())));
+      }
+    }
+    for (int index = 0; !isAlone && index < on.area().markBlocks(); index++) {
+      on.coverage().pollMarks();
+    }
+    kept = Optional.of(on);
+  }
+
+  /**
+   * Starts to recompute invalidated checksums, and returns a notice for the operator. Checksums
+   * stay off unless all in-sync members have the checksum label. If a disk was offline or a spare
+   * when checksums were turned off, it may still have its old label. An old label alone must not
+   * turn checksums on again.
+   */
+  private String recomputeIfPossible(Label label) throws IOException {
+    String why = "another program, or an earlier release, has used the array";
+    if (ChecksumStorage.labels(uuid, slots(), members.current()).size()
+        < members.current().inSync().size()) {
+      createComponents(label.area()).storage().writeLabel(Optional.empty());
+      return "checksums are off, because only some disks had them; " + enableHint();
+    }
+    try {
+      checkSpace(label.area());
+      cluster.keepsChecksums(true);
+      enable(label.area(), verifyOf(label));
+      return "checksums are being recomputed, because " + why;
+    } catch (ArrayException e) {
+      return "checksums are off, because %s and they cannot be recomputed: %s; %s"
+          .formatted(why, e.getMessage(), enableHint());
+    }
+  }
+
+  private String enableHint() {
+    return "mirrorctl grow %s --checksums on enables them again".formatted(access.name());
+  }
+
+  /** Implements {@link Checksums#turnOn}. */
+  public void turnOn(Verify reads) throws IOException {
+    turnOn(reads, MAX_VALUES_PER_PAGE);
+  }
+
+  /** Implements {@link Checksums#turnOn}. */
+  public void turnOn(Verify reads, int valuesPerPage) throws IOException {
+    runExclusively(() -> {
+      checkOn(valuesPerPage);
+      if (kept.isPresent()) {
+        ChecksumSubsystem on = kept.get();
+        cluster.changeChecksums(
+            0,
+            () -> {
+              on.storage().writeLabel(Optional.of(new Label(on.area(), reads == Verify.ALL)));
+              verify = reads;
+              if (cluster.isShared()) {
+                members.change(set -> set); // The other nodes read the label during a change.
+              }
+            });
+      } else {
+        start(new ChecksumArea(arrayBytes(), slots(), valuesPerPage), reads);
+      }
+    });
+    work.wake();
+  }
+
+  /** Implements {@link Checksums#checkOn}. */
+  public void checkOn() throws IOException {
+    checkOn(MAX_VALUES_PER_PAGE);
+  }
+
+  private void checkOn(int valuesPerPage) throws IOException {
+    access.checkWritable();
+    if (kind == BitmapKind.NONE) {
+      throw ArrayException.failed(
+          "checksums need a write-intent bitmap; mirrorctl grow %s --bitmap internal adds one"
+              .formatted(access.name()));
+    }
+
+    if (!ChecksumArea.isPossible(arrayBytes(), slots(), valuesPerPage)) {
+      throw ArrayException.failed("checksums need an array size between 4K and 1000T");
+    }
+    if (kept.isEmpty()) {
+      checkSpace(new ChecksumArea(arrayBytes(), slots(), valuesPerPage));
+    }
+  }
+
+  private long arrayBytes() {
+    return members.current().sizeSectors() * SectorRange.SECTOR_BYTES;
+  }
+
+  private void checkSpace(ChecksumArea area) throws IOException {
+    for (MirrorLeg leg : members.current().legs()) {
+      long room =
+          leg.isFaulty()
+              ? area.end()
+              : leg.member().measureDataSectors() * SectorRange.SECTOR_BYTES;
+      if (room < area.end()) {
+        throw ArrayException.failed(
+            ("checksums need %dK after the array's data on each disk, and %s has %dK; enlarge"
+                    + " it by at least %dK, or use larger disks. Alternatively, shrink the file system first, because data beyond"
+                    + " the new size is lost, and then run mirrorctl grow %s --size %dK --force")
+                .formatted(
+                    (area.end() - area.arrayBytes()) >> 10,
+                    leg.member(),
+                    (room - area.arrayBytes()) >> 10,
+                    Math.ceilDiv(area.end() - room, 1024),
+                    access.name(),
+                    ChecksumArea.largestArray(room, area.slots(), area.valuesPerPage()) >> 10));
+      }
+    }
+  }
+
+  /**
+   * Turns checksums on. This method first marks all checksum pages durably as outdated. Only after
+   * the marks are durable do the superblocks enable checksums, because every unmarked page then
+   * counts as valid.
+   */
+  private void start(ChecksumArea area, Verify reads) throws IOException {
+    cluster.changeChecksums(area.end() / SectorRange.SECTOR_BYTES, () -> enable(area, reads));
+  }
+
+  private void enable(ChecksumArea area, Verify reads) throws IOException {
+    damage.refresh(); // Sectors that are known to be damaged must not get new checksums.
+    ChecksumSubsystem on = createComponents(area);
+    on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));
+    on.keeper().replace(otherSlots());
+    on.storage().writeLabel(Optional.of(new Label(area, reads == Verify.ALL)));
+    try (var _ = ranges.acquire(WHOLE_ARRAY)) {
+      verify = reads;
+      kept = Optional.of(on);
+    }
+    superblocks.keepsChecksums(Optional.of(area));
+    members.change(set -> set);
+  }
+
+  /** Implements {@link Checksums#turnOff}. */
+  public void turnOff() throws IOException {
+    access.checkWritable();
+    runExclusively(this::end);
+  }
+
+  /**
+   * Turns checksums off. As long as any superblock declares the checksums valid, writes still mark
+   * their checksum pages as outdated.
+   */
+  private void end() throws IOException {
+    Optional<ChecksumArea> area =
+        kept.map(ChecksumSubsystem::area).or(() -> findLabel().map(Label::area));
+    if (area.isPresent()) {
+      cluster.changeChecksums(0, () -> disable(area.get()));
+    }
+  }
+
+  private void disable(ChecksumArea area) throws IOException {
+    try {
+      superblocks.keepsChecksums(Optional.empty());
+      members.change(set -> set);
+      Optional<ChecksumSubsystem> was = kept;
+      try (var _ = ranges.acquire(WHOLE_ARRAY)) {
+        kept = Optional.empty();
+      }
+      gate.hold();
+      was.ifPresent(on -> on.storage().close());
+      gate.resume();
+      createComponents(area).storage().writeLabel(Optional.empty());
+    } finally {
+      superblocks.keepsChecksums(kept.map(ChecksumSubsystem::area));
+    }
+  }
+
+  /**
+   * Runs a change while no data is being copied and no operator command can add or remove a disk.
+   */
+  private void runExclusively(IoTask change) throws IOException {
+    commands.run(() ->
+        syncGate.runWhileNotCopying(() -> {
+          // Acquiring the lock completes any change that a dead node had begun.
+          cluster.exclusively(() -> {});
+          change.run();
+        }));
+  }
+
+  /**
+   * Grows the array, and moves the checksum area if the array has one. The caller holds the permit
+   * to copy data.
+   */
+  public void whileGrowing(long sectors, IoTask grow) throws IOException {
+    ChecksumSubsystem on = kept.orElse(null);
+    if (on == null) {
+      grow.run();
+      return;
+    }
+    ChecksumArea before = on.area();
+    ChecksumArea next = before.resized(sectors * SectorRange.SECTOR_BYTES);
+    long needed = next.end() / SectorRange.SECTOR_BYTES;
+    // Any rejection must occur before the pages are copied, because the copy may overwrite the old
+    // pages.
+    cluster.changeChecksums(needed, () -> {});
+    if (!kept.equals(Optional.of(on)) || !on.area().equals(before)) {
+      throw ArrayException.failed(
+          "another node changed the size or the checksums of the array during the"
+              + " operation; try again");
+    }
+    var move =
+        new ChecksumAreaRelocator(
+            on, env.io(), members, writes, uuid, cluster.slot(), new Label(next, verifiesAll()));
+    on.keeper().freeze(true);
+    try {
+      move.copyPages();
+      superblocks.resizeListener(Optional.of(move));
+      cluster.changeChecksums(needed, grow::run);
+    } finally {
+      superblocks.resizeListener(Optional.empty());
+      if (move.overlaps() && !on.area().equals(next)) {
+        forget(SectorRange.coveringBytes(0, arrayBytes()));
+      }
+      on.keeper().freeze(false);
+      work.wake();
+    }
+  }
+
+  /**
+   * Shrinks the array. All checksums are recomputed, because the space for the new checksum area
+   * holds client data until the size has changed. A crash during the operation leaves checksums
+   * off, and the next assembly reports that they are off.
+   */
+  public void whileShrinking(IoTask resize) throws IOException {
+
+    ChecksumArea before = kept.orElseThrow().area();
+    superblocks.checksumsPending(true);
+    try {
+      turnOff();
+      // If both steps fail, the exception from the resize is thrown, and the exception from turnOn
+      // is suppressed.
+      try (Closeable _ = () -> turnOn(verify, before.valuesPerPage())) {
+        resize.run();
+      }
+    } finally {
+      superblocks.checksumsPending(false);
+    }
+  }
+
+  /**
+   * Returns the size in sectors of the largest array that fits into {@code roomSectors}, including
+   * the checksum area if checksums are enabled.
+   */
+  public long largestArray(long roomSectors) {
+    return kept.map(ChecksumSubsystem::area)
+        .map(area ->
+            ChecksumArea.largestArray(
+                    roomSectors * SectorRange.SECTOR_BYTES, area.slots(), area.valuesPerPage())
+                / SectorRange.SECTOR_BYTES)
+        .orElse(roomSectors);
+  }
+
+  /** Returns the number of sectors that a member needs for the array and its checksums. */
+  public long neededSectors() {
+    return kept.map(on -> on.area().end() / SectorRange.SECTOR_BYTES)
+        .orElse(members.current().sizeSectors());
+  }
+
+  /**
+   * Rejects a change of the bitmap while checksums are enabled, because the layout of the checksum
+   * area depends on the bitmap's slots.
+   */
+  public void checkDisabled() throws ArrayException {
+    if (kept.isPresent()) {
+      throw ArrayException.failed(
+          "the checksums depend on this bitmap; run mirrorctl grow %s --checksums off first"
+              .formatted(access.name()));
+    }
+  }
+
+  private static Verify verifyOf(Label label) {
+    return label.verifiesAll() ? Verify.ALL : Verify.CACHED;
+  }
+
+  @Override
+  public int slot() {
+    return cluster.slot();
+  }
+
+  @Override
+  public boolean isEnabled() {
+    return kept.isPresent();
+  }
+
+  @Override
+  public BitSet writtenBlocks(long first, int count) {
+    var all = new BitSet();
+    all.set(0, count);
+    return kept.filter(on -> first < on.area().blocks())
+        .map(on -> on.lookup().writtenBlocks(first, count))
+        .orElse(all);
+  }
+
+  @Override
+  public OptionalInt prepareChange(long neededSectors) throws IOException {
+    labelMayChange = true;
+    for (MirrorLeg leg : members.current().notFaulty()) {
+      if (neededSectors > 0 && leg.member().measureDataSectors() < neededSectors) {
+        return OptionalInt.of(leg.member().devNumber());
+      }
+    }
+    return OptionalInt.empty();
+  }
+
+  /**
+   * Applies the checksum state from superblocks that another node has written. I/O is paused during
+   * the call.
+   *
+   * @param enabled whether the superblocks state that checksums are maintained
+   */
+  public void applyPeerChange(boolean enabled, MemberSet next) throws IOException {
+    if (!enabled) {
+      kept.ifPresent(on -> on.storage().close());
+      kept = Optional.empty();
+    } else if (kept.isEmpty() || labelMayChange) {
+      Optional<Label> label =
+          members.commits().reading(() -> ChecksumStorage.labels(uuid, slots(), next)).stream()
+              .findFirst();
+      label.ifPresent(one -> verify = verifyOf(one));
+      if (kept.isEmpty()) {
+        beginMarking(
+            label
+                .orElseThrow(() ->
+                    ArrayException.failed(
+                        "another node has turned checksums on, but this node cannot read their label"))
+                .area());
+      }
+    }
+    labelMayChange = false;
+    long bytes = next.sizeSectors() * SectorRange.SECTOR_BYTES;
+    kept.filter(on -> on.area().arrayBytes() < bytes)
+        .ifPresent(on -> {
+          int firstNewPage = on.area().pageOf(on.area().blocks());
+          on.table().grow(on.area().resized(bytes), false);
+          on.coverage().markedByPeer(firstNewPage);
+        });
+    superblocks.keepsChecksums(kept.map(ChecksumSubsystem::area));
+  }
+
+  private void beginMarking(ChecksumArea area) {
+    ChecksumSubsystem on = createComponents(area);
+    on.coverage().markedByPeer(0);
+    kept = Optional.of(on);
+    // Writes that are waiting at the I/O gate were prepared without checksums.
+    ranges.inUse().forEach(on.table()::invalidate);
+  }
+
+  /**
+   * Adopts the outdated-page marks of a slot whose node can no longer write. Each mark flags one
+   * checksum page as outdated.
+   */
+  public void adopt(int slot) throws IOException {
+    ChecksumSubsystem on = kept.orElse(null);
+    if (on != null) {
+      on.keeper().load(slot);
+      on.keeper().replace(List.of(slot));
+      recoverFromMove(on);
+    }
+  }
+
+  /**
+   * Takes over any outdated-page marks that are stored in unused slots, and rescans the checksum
+   * coverage. A node may have died while a {@link ChecksumAreaRelocator} was moving the checksum
+   * area. The interrupted move may have overwritten checksum pages, as well as the marks in unused
+   * slots.
+   */
+  private void recoverFromMove(ChecksumSubsystem on) throws IOException {
+    Set<Integer> inUse = cluster.otherSlots();
+    for (int unused : otherSlots()) {
+      if (!inUse.contains(unused) && !on.storage().readMarks(unused).isEmpty()) {
+        on.keeper().load(unused);
+        on.keeper().replace(List.of(unused));
+      }
+    }
+    on.coverage().rescan();
+  }
+
+  /**
+   * Copies the next checksum pages to the members that are being rebuilt, as {@link
+   * ChecksumWriter#copyFrom} does, and writes the label last.
+   */
+  public int copyFrom(int page) throws IOException {
+    ChecksumSubsystem on = kept.orElse(null);
+    if (on == null) {
+      return -1;
+    }
+    int next = on.keeper().copyFrom(page);
+    if (next < 0) {
+      on.storage().writeLabel(Optional.of(new Label(on.area(), verifiesAll())));
+    }
+    return next;
+  }
+
+  /**
+   * Writes this node's marks of outdated checksum pages to the members. Must be called before the
+   * flush that precedes the clearing of bitmap bits.
+   */
+  public void writeMarks() throws IOException {
+    ChecksumSubsystem on = kept.orElse(null);
+    if (on != null) {
+      on.keeper().writeMarks();
+    }
+  }
+
+  /**
+   * Discards the checksums of a range whose data may have changed without new checksums being
+   * recorded.
+   */
+  public void forget(SectorRange range) {
+    kept.ifPresent(on -> on.table().forget(range));
+  }
+}

@@ -1,0 +1,159 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import io.mirrorctl.core.array.internal.io.ClientIoResyncHook;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
+import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
+import io.mirrorctl.core.array.internal.io.SectorAlignmentAdapter;
+import io.mirrorctl.core.array.internal.member.AlignedRangeSplitter;
+import io.mirrorctl.core.array.internal.member.BadBlocks;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.array.internal.membership.MemberSetManager;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BadBlockLog;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
+import java.util.stream.LongStream;
+
+/**
+ * A guard that prevents client requests from interfering with recovery. The guard applies only to
+ * an unshared array that has checksums.
+ *
+ * <ul>
+ *   <li>A resync may choose any in-sync member as its source, so a read must not return data that
+ *       only some members hold (I10). A read waits for overlapping writes, and reconciles any
+ *       blocks that still need a resync.
+ *   <li>A partial write discards a block's checksum, so the guard verifies the block first.
+ * </ul>
+ *
+ * <p>Threading: any thread. Only the methods that throw {@link IOException} can block.
+ *
+ * @param checksums supplies the active checksums, or empty if the array has no checksums or is
+ *     shared
+ */
+public record UnsyncedBlockGuard(
+    Supplier<Optional<ChecksumSubsystem>> checksums,
+    MemberCopyReconciler reconciler,
+    MemberSetManager members,
+    ReadMemberSelector readers,
+    RangeLock ranges,
+    WriteIntentBitmap bitmap)
+    implements ClientIoResyncHook {
+  /** Returns whether a read has to lock its range and call {@link #reconcile}. */
+  @Override
+  public boolean awaitsResync(SectorRange range) {
+    ChecksumSubsystem kept = checksums.get().orElse(null);
+    return kept != null
+        && bitmap.hasUntrackedWrites(range)
+        && !reconciler.isBlank(kept, range)
+        && members.current().inSync().size() > 1;
+  }
+
+  /**
+   * Returns whether a read that did not lock its range may have seen an incomplete write.
+   *
+   * @param hasWriteFailed whether a write failed during the read; evaluated last, because a write
+   *     reports its failure before it unlocks its range
+   */
+  @Override
+  public boolean mayHaveSeenWrite(SectorRange range, BooleanSupplier hasWriteFailed) {
+    return checksums.get().isPresent()
+        && members.current().inSync().size() > 1
+        && ((bitmap.isAnyDirty(range) && !ranges.isFree(range)) || hasWriteFailed.getAsBoolean());
+  }
+
+  /**
+   * Replaces the data that was read with the copy that the resync will keep. The caller must hold
+   * the range lock for all blocks that the data touches.
+   */
+  @Override
+  public void reconcile(long offset, ByteBuffer data) throws IOException {
+    AlignedRangeSplitter.forEach(
+        offset,
+        offset + data.remaining(),
+        ReadBalancingStrategy.UNIT_BYTES,
+        (at, length) -> {
+          SectorRange blocks =
+              SectorAlignmentAdapter.blocks(at, length)
+                  .intersection(
+                      new SectorRange(
+                          0,
+                          members.current().sizeSectors()
+                              / BadBlocks.PIECE_SECTORS
+                              * BadBlocks.PIECE_SECTORS));
+          if (awaitsResync(blocks)) {
+            for (SectorRange part : members.current().splitAtBadBlocks(BadBlockLog.of(blocks))) {
+              reconciler.reconcile(
+                  checksums.get().orElseThrow(),
+                  part,
+                  this::reader,
+                  true,
+                  (start, chosen) ->
+                      ChecksumBlockSectorConverter.copyOverlap(start, chosen, offset, data));
+            }
+            members.awaitSettled();
+          }
+        });
+  }
+
+  private Optional<MirrorLeg> reader(SectorRange range) throws IOException {
+    return Optional.of(
+        readers
+            .parts(members.current(), range.startBytes(), range.lengthBytes(), 1, true)
+            .getFirst()
+            .leg());
+  }
+
+  /**
+   * Returns the partially overwritten blocks of a write. A block is included only if its checksum
+   * is cheap to verify.
+   */
+  @Override
+  public List<SectorRange> partialBlocks(long offset, long length) {
+    ChecksumSubsystem kept = checksums.get().orElse(null);
+    if (kept == null || length == 0 || (offset | length) % BLOCK_BYTES == 0) {
+      return List.of();
+    }
+    return LongStream.of(offset, offset + length)
+        .filter(edge -> edge % BLOCK_BYTES != 0)
+        .map(edge -> edge / BLOCK_BYTES)
+        .filter(block -> block < kept.area().blocks())
+        .distinct()
+        .mapToObj(ChecksumBlockSectorConverter::sectorsOf)
+        .filter(block ->
+            kept.lookup()
+                .cached(block)
+                .map(values -> !values.isEmpty())
+                .orElseGet(() -> kept.lookup().isCheap(block)))
+        .toList();
+  }
+
+  /**
+   * Verifies and repairs the {@link #partialBlocks} of a write. The caller must not hold a range
+   * lock.
+   */
+  @Override
+  public void verifyBeforeWrite(long offset, long length) throws IOException {
+    for (SectorRange block : partialBlocks(offset, length)) {
+      try (var _ = ranges.acquire(block)) {
+        Optional<ChecksumSubsystem> kept = checksums.get();
+        if (kept.isPresent()) {
+          kept.get().verifier().repair(block);
+        }
+      } catch (DeviceException e) {
+        if (e.failure() != IoFailure.MEDIUM) {
+          throw e;
+        } // Let the write proceed, because it may make the unreadable block readable again.
+      }
+    }
+  }
+}

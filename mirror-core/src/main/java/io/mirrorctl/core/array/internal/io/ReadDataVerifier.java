@@ -1,0 +1,30 @@
+package io.mirrorctl.core.array.internal.io;
+
+import io.mirrorctl.core.block.SectorRange;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.List;
+
+/**
+ * A verifier for the data of reads. The verifier is given the members that served each read, so
+ * that a higher layer can attribute wrong data to a disk.
+ */
+public interface ReadDataVerifier {
+  /**
+   * Returns the stamp to pass to {@link #verify}. The caller must obtain the stamp before the read
+   * starts.
+   */
+  long stamp(SectorRange range);
+
+  /**
+   * Verifies the data like {@link DataIntegrityHook#verify}, and reports the members that returned
+   * wrong data.
+   */
+  void verify(
+      long offset,
+      ByteBuffer data,
+      boolean rangeHeld,
+      List<ReadMemberSelector.Part> sources,
+      long stamp)
+      throws IOException;
+}

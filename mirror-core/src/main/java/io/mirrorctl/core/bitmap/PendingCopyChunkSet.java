@@ -1,0 +1,43 @@
+package io.mirrorctl.core.bitmap;
+
+import java.util.BitSet;
+import java.util.HashSet;
+import java.util.Set;
+
+/**
+ * A set of flags, one per chunk. Only a successful copy of a chunk clears the chunk's flag, and the
+ * copy must have started after the flag was set.
+ *
+ * <p>Threading: any thread.
+ */
+final class PendingCopyChunkSet {
+  private final BitSet waiting = new BitSet();
+
+  /**
+   * The flagged chunks that are being copied. A BitSet would be slow here, because clearing its
+   * only bit takes time proportional to the bit's index.
+   */
+  private final Set<Long> copying = new HashSet<>();
+
+  /** Sets the flags of the chunks from {@code first} to {@code last}, inclusive. */
+  synchronized void set(long first, long last) {
+    waiting.set(Math.toIntExact(first), Math.toIntExact(last + 1));
+  }
+
+  synchronized boolean get(long chunk) {
+    return waiting.get((int) chunk) || copying.contains(chunk);
+  }
+
+  synchronized void copyStarted(long chunk) {
+    if (waiting.get((int) chunk)) {
+      copying.add(chunk);
+      waiting.clear((int) chunk);
+    }
+  }
+
+  synchronized void copyEnded(long chunk, boolean succeeded) {
+    if (copying.remove(chunk) && !succeeded) {
+      waiting.set((int) chunk);
+    }
+  }
+}

@@ -1,0 +1,111 @@
+package io.mirrorctl.core.block;
+
+import static io.mirrorctl.core.block.Libc.FALLOC_KEEP_SIZE;
+import static io.mirrorctl.core.block.Libc.FALLOC_PUNCH_HOLE;
+import static io.mirrorctl.core.block.Libc.FALLOC_ZERO_RANGE;
+
+import io.mirrorctl.core.block.BlockDevice.Extent;
+import io.mirrorctl.core.block.SgIoQuerySender.ScsiCapacity;
+import java.util.EnumSet;
+import java.util.List;
+import java.util.Set;
+import java.util.function.BooleanSupplier;
+
+/**
+ * The discard and zeroing operations of a block device. To punch a hole, this class zeroes the
+ * range with a device command that may unmap the range. Punching a hole fails if the device has no
+ * command that zeroes and unmaps. Plain zeroing keeps the range mapped. If the device has no
+ * zeroing command, the kernel performs plain zeroing by writing zeroes. A node that holds a lease
+ * zeroes a range in steps, and checks the lease before each step. A discard request is executed by
+ * punching a hole, because the device's own discard command leaves the contents of the range
+ * undefined.
+ */
+final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
+  private static final int PUNCH = FALLOC_PUNCH_HOLE | FALLOC_KEEP_SIZE;
+
+  private final DiskDiscardCapabilities queue;
+
+  BlockDeviceThinProvisioning(DiskDiscardCapabilities queue) {
+    this.queue = queue;
+  }
+
+  /**
+   * Returns the discard and zeroing operations for a block device. The operations use trim on
+   * devices where only trimming deallocates storage.
+   */
+  static ThinProvisioningOperations of(FileStatus device, DeviceAccess access, DiskCalls calls) {
+    DiskDiscardCapabilities queue = DiskDiscardCapabilities.of(device);
+    return of(
+        queue,
+        access,
+        queue.scsi()
+            ? () -> ScsiCapacity.promisesZeroes(calls)
+            : () -> ThinVolumeDetector.isZeroingThinVolume(device));
+  }
+
+  /**
+   * Selects the discard and zeroing operations for a device's request queue. Zeroing by trimming
+   * needs many system calls: it trims the range and then overwrites any data that is not zero. A
+   * node that stalls between two system calls could later overwrite newer data from other nodes.
+   * Zeroing by trimming is therefore used only with exclusive access to the disk.
+   */
+  static ThinProvisioningOperations of(
+      DiskDiscardCapabilities queue, DeviceAccess access, BooleanSupplier readsZeroes) {
+    var disk = new BlockDeviceThinProvisioning(queue);
+    return access instanceof DeviceAccess.Exclusive
+            && queue.discards()
+            && !queue.givesBack()
+            && readsZeroes.getAsBoolean()
+        ? new DiscardBasedThinProvisioning(disk, readsZeroes, DiscardBasedThinProvisioning::trim)
+        : disk;
+  }
+
+  @Override
+  public Set<DeviceFeature> features() {
+    Set<DeviceFeature> features = EnumSet.noneOf(DeviceFeature.class);
+    if (queue.zeroes()) {
+      features.add(DeviceFeature.FAST_ZEROES);
+    }
+    if (queue.givesBack()) {
+      features.add(DeviceFeature.DISCARD);
+      features.add(DeviceFeature.DISCARD_ZEROES);
+    }
+    return features;
+  }
+
+  @Override
+  public int discard(int fd, long offset, long length) {
+    return queue.givesBack() ? Libc.fallocate(fd, PUNCH, offset, length) : 0;
+  }
+
+  @Override
+  public int zero(int fd, long offset, long length, Set<WriteOption> options)
+      throws DeviceException {
+    int result = Errno.EOPNOTSUPP.result();
+    if (!options.contains(WriteOption.KEEP_ALLOCATED)) {
+      // Unlike BLKZEROOUT, this fails immediately if the kernel would have to write zeroes.
+      result = Libc.fallocate(fd, PUNCH, offset, length);
+    }
+    boolean mayBeSlow = !options.contains(WriteOption.FAST_ONLY);
+    if (Errno.EOPNOTSUPP.is(result) && (queue.zeroes() || mayBeSlow)) {
+      result = zeroRange(fd, offset, length);
+    }
+    return result;
+  }
+
+  private static int zeroRange(int fd, long offset, long length) throws DeviceException {
+    long step = LeaseCheckedWrite.current().isPresent() ? LeaseCheckedWrite.STEP : length;
+    int result = 0;
+    for (long done = 0; done < length && result == 0; done += step) {
+      LeaseCheckedWrite.check();
+      long bytes = Math.min(step, length - done);
+      result = Libc.fallocate(fd, FALLOC_ZERO_RANGE | FALLOC_KEEP_SIZE, offset + done, bytes);
+    }
+    return result;
+  }
+
+  @Override
+  public List<Extent> extents(int fd, long offset, long length) {
+    return List.of(new Extent(length, false, false));
+  }
+}

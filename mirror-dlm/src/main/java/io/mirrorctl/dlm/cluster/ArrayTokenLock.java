@@ -1,0 +1,259 @@
+package io.mirrorctl.dlm.cluster;
+
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.message.Begun;
+import io.mirrorctl.dlm.message.BroadcastChannel;
+import io.mirrorctl.dlm.message.ClusterMessage;
+import io.mirrorctl.dlm.message.Delivery;
+import io.mirrorctl.dlm.message.MemberFailureReport;
+import io.mirrorctl.dlm.message.Pending;
+import io.mirrorctl.dlm.message.Transaction;
+import java.io.IOException;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Supplier;
+
+/**
+ * This node's access to the array's token, a cluster-wide lock. A node must hold the token to
+ * change the array. No broadcast message arrives while this node holds the token. The token also
+ * keeps other nodes from joining, leaving, changing the members or taking over a slot.
+ *
+ * <p>Threads of this node share the token if they need it concurrently. The token must be shared
+ * because one thread may be waiting for another thread to change the members. Only one thread at a
+ * time may change the members; {@link Held#changing} enforces this rule.
+ *
+ * <p>Threading: may be called from any thread except the event loop; all methods may block.
+ */
+final class ArrayTokenLock {
+
+  /**
+   * A source that reports which other nodes use the array. This node checks which nodes use the
+   * array when it acquires the array's token lock. The set of nodes cannot change until the token
+   * lock is released.
+   */
+  interface Others {
+    /** Returns the slots of the other nodes that have the array in use. */
+    Set<Integer> inUse() throws IOException;
+  }
+
+  private final BroadcastChannel channel;
+  private final Others others;
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Condition changed = lock.newCondition();
+  private final ReentrantLock changing = new ReentrantLock();
+  private Transaction open;
+  private int users;
+  private boolean busy;
+
+  /**
+   * The slots of the other nodes that are using the array, or null if this node does not hold the
+   * array's token.
+   */
+  private volatile Set<Integer> known;
+
+  ArrayTokenLock(BroadcastChannel channel, Others others) {
+    this.channel = channel;
+    this.others = others;
+  }
+
+  /** Joins the broadcast channel as a receiver, and acquires the array's token. */
+  Held join() throws IOException {
+    return take(channel::join);
+  }
+
+  /**
+   * Waits for the array's token. If another thread of this node already holds the token, the
+   * calling thread shares it.
+   */
+  Held take() throws IOException {
+    return take(channel::begin);
+  }
+
+  /**
+   * Acquires the array's token like {@link #take}. In addition, other threads of this node cannot
+   * change members until the returned handle is closed.
+   */
+  Held takeAlone() throws IOException {
+    Held held = take();
+    changing.lock();
+    held.alone = true;
+    return held;
+  }
+
+  /**
+   * Returns the slots of the other nodes that are using the array. Returns null if this node does
+   * not hold the array's {@code token} lock.
+   */
+  Set<Integer> known() {
+    return known;
+  }
+
+  private Held take(Supplier<Pending<Begun>> begin) throws IOException {
+    lock.lock();
+    try {
+      while (busy) {
+        changed.awaitUninterruptibly();
+      }
+      if (open != null) {
+        users++;
+        return new Held(open);
+      }
+      busy = true;
+    } finally {
+      lock.unlock();
+    }
+    Transaction begun = null;
+    try {
+      begun = begin(begin);
+      known = ImmutableSet.copyOf(others.inUse());
+    } finally {
+      lock.lock();
+      try {
+        if (known != null) {
+          open = begun;
+          users = 1;
+        } else if (begun != null) {
+          var _ = begun.end();
+        }
+        busy = false;
+        changed.signalAll();
+      } finally {
+        lock.unlock();
+      }
+    }
+    return new Held(begun);
+  }
+
+  private static Transaction begin(Supplier<Pending<Begun>> begin) throws IOException {
+    return switch (Await.done(begin.get().outcome(), "waiting for the token")) {
+      case Begun.Open(var transaction) -> transaction;
+      case Begun.Not(var reason) ->
+          throw new IOException("cannot send a request to the other nodes: " + reason);
+    };
+  }
+
+  /** A handle that keeps the array's token until the handle is closed. */
+  final class Held implements AutoCloseable {
+    private final Transaction transaction;
+    private boolean finishing;
+    private boolean alone;
+
+    private Held(Transaction transaction) {
+      this.transaction = transaction;
+    }
+
+    /** Returns the lock that a thread holds while it changes members. */
+    ReentrantLock changing() {
+      return changing;
+    }
+
+    /** Returns the slots of the other nodes that have the array in use. */
+    Set<Integer> others() {
+      return known;
+    }
+
+    /**
+     * Returns whether a node died in the middle of a change to the array, and no node has resolved
+     * that change since.
+     */
+    boolean interrupted() {
+      return transaction.interrupted();
+    }
+
+    void settled() {
+      transaction.settled();
+    }
+
+    /**
+     * Sends the message to all nodes, and returns when all have applied it.
+     *
+     * @return the member failures that the other nodes reported in response to a {@link
+     *     ClusterMessage.Hold}
+     */
+    MemberFailureReport send(ClusterMessage message) throws IOException {
+      return answers(message, transaction.send(message));
+    }
+
+    /**
+     * Sends a proposal to all nodes.
+     *
+     * @return the refusal, if a node refused
+     */
+    Optional<Delivery.Refused> propose(ClusterMessage.Proposal message) throws IOException {
+      CompletableFuture<Delivery> sent = transaction.send(message);
+      if (Await.done(sent, "asking the other nodes") instanceof Delivery.Refused refused) {
+        return Optional.of(refused);
+      }
+      var _ = answers(message, sent);
+      return Optional.empty();
+    }
+
+    /**
+     * Sends a final message to all nodes. After this call, the caller must close this handle
+     * without sending another message.
+     */
+    void finish(ClusterMessage message) throws IOException {
+      lock.lock();
+      try {
+        finishing = users == 1;
+        busy |= finishing;
+      } finally {
+        lock.unlock();
+      }
+      var _ = answers(message, finishing ? transaction.finish(message) : transaction.send(message));
+    }
+
+    @Override
+    public void close() throws IOException {
+      if (alone) {
+        changing.unlock();
+      }
+      lock.lock();
+      try {
+        users--;
+        if (users > 0) {
+          return;
+        }
+        busy = true;
+        known = null;
+      } finally {
+        lock.unlock();
+      }
+      try {
+        Await.done(transaction.end(), "releasing the token");
+      } finally {
+        lock.lock();
+        try {
+          open = null;
+          busy = false;
+          changed.signalAll();
+        } finally {
+          lock.unlock();
+        }
+      }
+    }
+  }
+
+  /**
+   * Waits for the answers of all other nodes to a message.
+   *
+   * @throws IOException if a node refused the message or did not answer
+   */
+  static MemberFailureReport answers(ClusterMessage message, CompletableFuture<Delivery> sent)
+      throws IOException {
+    String name = message.getClass().getSimpleName();
+    return switch (Await.done(sent, "notifying the other nodes")) {
+      case Delivery.Delivered(var losses) -> losses;
+      case Delivery.Refused(int slot, var reason) ->
+          throw new IOException("the node of slot %d refused %s: %s".formatted(slot, name, reason));
+      case Delivery.NotSent(var reason) ->
+          throw new IOException("%s was not sent to the other nodes: %s".formatted(name, reason));
+      case Delivery.Lost(var reason) ->
+          throw new IOException("not all nodes have answered %s: %s".formatted(name, reason));
+    };
+  }
+}

@@ -1,0 +1,87 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.dlm.callback.CallbackExecutor;
+import io.mirrorctl.dlm.store.Bytes;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
+
+/** A lock of a {@link ApplicationLockspace}. */
+final class CallbackDispatchingLock implements Lock {
+  private final DefaultLockspace member;
+  private final DefaultLock lock;
+  private final CallbackExecutor callbacks;
+  private CompletableFuture<?> ready = CompletableFuture.completedFuture(null);
+
+  CallbackDispatchingLock(DefaultLockspace member, DefaultLock lock, CallbackExecutor callbacks) {
+    this.member = member;
+    this.lock = lock;
+    this.callbacks = callbacks;
+  }
+
+  DefaultLock internal() {
+    return lock;
+  }
+
+  /**
+   * Returns a future that completes when earlier requests have been submitted and abandoned
+   * requests have been withdrawn.
+   */
+  synchronized CompletableFuture<?> ready() {
+    return member.isEnded() ? CompletableFuture.completedFuture(null) : ready;
+  }
+
+  /**
+   * Delays later requests for this lock until the given future completes, normally or
+   * exceptionally.
+   */
+  synchronized void deferUntil(CompletableFuture<?> event) {
+    ready = CompletableFuture.allOf(ready, event).exceptionally(_ -> null);
+  }
+
+  @Override
+  public String resource() {
+    return lock.resource();
+  }
+
+  @Override
+  public Optional<LockMode> granted() {
+    return lock.granted();
+  }
+
+  @Override
+  public CompletableFuture<LockOutcome> convert(LockRequest request) {
+    return new WithdrawableLockRequest<>(
+            member.loop(), List.of(new Step(this, request)), () -> lock.convert(request))
+        .submit(callbacks);
+  }
+
+  @Override
+  public void convert(LockRequest request, Consumer<LockOutcome> done) {
+    deferUntil(
+        ready()
+            .thenRun(() ->
+                lock.convert(request, outcome -> callbacks.execute(() -> done.accept(outcome)))));
+  }
+
+  @Override
+  public void cancel() {
+    deferUntil(ready().thenRun(lock::cancel));
+  }
+
+  @Override
+  public CompletableFuture<ValueBlock> read() {
+    return callbacks.relay(lock.read());
+  }
+
+  @Override
+  public CompletableFuture<LockOutcome> unlock() {
+    return callbacks.relay(ready().thenCompose(_ -> lock.unlock()));
+  }
+
+  @Override
+  public CompletableFuture<LockOutcome> unlock(Bytes value) {
+    return callbacks.relay(ready().thenCompose(_ -> lock.unlock(value)));
+  }
+}

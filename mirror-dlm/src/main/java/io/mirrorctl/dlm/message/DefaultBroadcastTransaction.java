@@ -1,0 +1,146 @@
+package io.mirrorctl.dlm.message;
+
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+
+/**
+ * The implementation of {@link Transaction}. A transaction holds the channel's token across several
+ * messages.
+ */
+final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRequest {
+  private final MessageSender sending;
+  private final BroadcastChannelState state;
+  private final boolean joining;
+  private final CompletableFuture<Begun> begun = new CompletableFuture<>();
+  private final CompletableFuture<Void> ended = new CompletableFuture<>();
+  private final Deque<Runnable> waiting = new ArrayDeque<>();
+  private Optional<CompletableFuture<Delivery>> inFlight = Optional.empty();
+  private boolean busy;
+  private boolean ending;
+  private volatile boolean interrupted;
+
+  DefaultBroadcastTransaction(MessageSender sending, BroadcastChannelState state, boolean joining) {
+    this.sending = sending;
+    this.state = state;
+    this.joining = joining;
+  }
+
+  /** Returns whether this transaction is the one in which the node joins the channel. */
+  boolean joining() {
+    return joining;
+  }
+
+  CompletableFuture<Begun> begun() {
+    return begun;
+  }
+
+  /** Opens the transaction once this node has acquired the token. */
+  void open() {
+    interrupted = sending.interrupted();
+    begun.complete(new Begun.Open(this));
+  }
+
+  @Override
+  public boolean interrupted() {
+    return interrupted;
+  }
+
+  @Override
+  public void settled() {
+    interrupted = false;
+    state.onLoop(() -> sending.settled(this));
+  }
+
+  @Override
+  public CompletableFuture<Delivery> send(ClusterMessage message) {
+    return send(message, false);
+  }
+
+  @Override
+  public CompletableFuture<Delivery> finish(ClusterMessage message) {
+    return send(message, true);
+  }
+
+  private CompletableFuture<Delivery> send(ClusterMessage message, boolean last) {
+    var delivery = new CompletableFuture<Delivery>();
+    state.onLoop(() -> {
+      if (state.end().isPresent()) {
+        delivery.complete(new Delivery.NotSent(state.end().get()));
+        return;
+      }
+      if (ending || inFlight.isPresent()) {
+        delivery.completeExceptionally(
+            new IllegalStateException(
+                ending
+                    ? "the transaction has ended"
+                    : "a message of this transaction is still in flight"));
+        return;
+      }
+      ending = last;
+      inFlight = Optional.of(delivery);
+      whenIdle(() -> sending.publish(message, last, delivered -> delivered(delivered)));
+    });
+    return delivery;
+  }
+
+  private void delivered(Delivery delivery) {
+    CompletableFuture<Delivery> told = inFlight.orElseThrow();
+    inFlight = Optional.empty();
+    told.complete(delivery);
+  }
+
+  @Override
+  public CompletableFuture<Void> end() {
+    state.onLoop(() -> {
+      if (state.end().isPresent()) {
+        ended.complete(null);
+      } else if (!ending) {
+        ending = true;
+        whenIdle(sending::release);
+      }
+    });
+    return ended;
+  }
+
+  /**
+   * Runs the task once the message locks are idle. A message is reported as delivered before its
+   * locks are released, so the locks may still be busy with the previous message.
+   */
+  private void whenIdle(Runnable task) {
+    if (busy) {
+      waiting.add(task);
+    } else {
+      busy = true;
+      task.run();
+    }
+  }
+
+  /**
+   * Records that all message locks are idle, apart from the token. Also runs the next waiting task.
+   */
+  void idle() {
+    busy = false;
+    if (!waiting.isEmpty()) {
+      whenIdle(waiting.poll());
+    }
+  }
+
+  /** Completes the transaction after this node has released the token. */
+  void ended() {
+    ended.complete(null);
+  }
+
+  @Override
+  public void notBegun(String reason) {
+    begun.complete(new Begun.Not(reason));
+  }
+
+  @Override
+  public void lost(String reason) {
+    begun.complete(new Begun.Not(reason));
+    inFlight.ifPresent(delivery -> delivery.complete(new Delivery.Lost(reason)));
+    ended.complete(null);
+  }
+}

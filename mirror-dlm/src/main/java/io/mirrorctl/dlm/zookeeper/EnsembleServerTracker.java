@@ -1,0 +1,194 @@
+package io.mirrorctl.dlm.zookeeper;
+
+import static io.mirrorctl.dlm.zookeeper.EnsembleConfiguration.isThisHost;
+
+import io.mirrorctl.dlm.log.DlmLogger;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.net.InetSocketAddress;
+import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Stream;
+import org.apache.zookeeper.KeeperException.Code;
+import org.apache.zookeeper.WatchedEvent;
+import org.apache.zookeeper.Watcher;
+import org.apache.zookeeper.ZooKeeper;
+
+/**
+ * A tracker for the current servers of a ZooKeeper ensemble. Dynamic reconfiguration may replace
+ * the servers one by one. The tracker starts with the locally configured list of servers. When a
+ * server joins the ensemble, the tracker adds it only if it responds at its configured address.
+ * When a server leaves the ensemble, the tracker removes it. An address that this host cannot reach
+ * is therefore never added.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+final class EnsembleServerTracker {
+  private static final System.Logger LOG = DlmLogger.of(EnsembleServerTracker.class);
+
+  /**
+   * The known ensembles, keyed by the configured connect string. The map is process-wide because
+   * new sessions need the current servers too.
+   */
+  private static final Map<String, Known> KNOWN = new ConcurrentHashMap<>();
+
+  /**
+   * The known state of an ensemble.
+   *
+   * @param servers the servers to connect to
+   * @param members the servers as named in the ensemble's configuration
+   */
+  private record Known(long version, List<String> servers, Set<String> members) {
+    static Known first(List<String> configured, EnsembleConfiguration configuration) {
+      return new Known(configuration.version(), configured, configuration.members());
+    }
+  }
+
+  private final String configured;
+  private final ZooKeeper session;
+  private final ZooKeeperOptions options;
+  private final EnsembleDiagnosis diagnosis;
+  private String used; // Guarded by KNOWN.
+
+  EnsembleServerTracker(
+      String configured, ZooKeeper session, ZooKeeperOptions options, EnsembleDiagnosis diagnosis) {
+    this.configured = configured;
+    this.session = session;
+    this.options = options;
+    this.diagnosis = diagnosis;
+    this.used = options.connectString();
+  }
+
+  /**
+   * Returns the current servers of the ensemble that was configured with the given connect string.
+   */
+  static String of(String configured) {
+    Known known = KNOWN.get(configured);
+    return known == null ? configured : String.join(",", known.servers);
+  }
+
+  /**
+   * Returns whether the ensemble's configuration has been read, so that changes to it will be
+   * detected.
+   */
+  static boolean isKnown(String configured) {
+    return KNOWN.containsKey(configured);
+  }
+
+  /** Starts watching the ensemble's configuration, so that the session follows changes. */
+  void follow() {
+    session.getConfig(
+        (Watcher) this::changed,
+        (code, _, _, data, _) -> {
+          if (code == Code.OK.intValue() && data != null && data.length > 0) {
+            String text = new String(data, StandardCharsets.UTF_8);
+            Thread.ofPlatform().name("zookeeper-servers").daemon(true).start(() -> learn(text));
+          } else if (code == Code.CONNECTIONLOSS.intValue() && session.getState().isAlive()) {
+            // The retry waits for the next connection. Without a retry, no further configuration
+            // change would be reported.
+            follow();
+          }
+        },
+        null);
+  }
+
+  private void changed(WatchedEvent event) {
+    if (event.getType() == Watcher.Event.EventType.NodeDataChanged) {
+      follow();
+    }
+  }
+
+  private void learn(String text) {
+    boolean local = servers(configured).anyMatch(server -> isThisHost(host(server)));
+    var configuration = EnsembleConfiguration.parse(text, securePort(), local);
+    synchronized (KNOWN) {
+      Known before = KNOWN.get(configured);
+      if (before == null) {
+        KNOWN.put(configured, Known.first(servers(configured).toList(), configuration));
+      } else if (configuration.version() > before.version) {
+        KNOWN.put(configured, after(before, configuration));
+      }
+      use(of(configured));
+    }
+  }
+
+  /**
+   * Returns the TLS port, if TLS is used. The configuration does not include this port, so it is
+   * assumed to be the same on all servers.
+   */
+  private Optional<String> securePort() {
+    return options.tls().map(_ -> port(servers(configured).findFirst().orElseThrow()));
+  }
+
+  private Known after(Known before, EnsembleConfiguration configuration) {
+    Set<String> members = new LinkedHashSet<>();
+    List<String> servers = new ArrayList<>(before.servers);
+    for (String member : configuration.members()) {
+      if (before.members.contains(member) || diagnosis.isUp(member)) {
+        members.add(member);
+      } else {
+        LOG.log(
+            Level.WARNING, "ZooKeeper has a new server {0}, which this host cannot reach", member);
+      }
+    }
+    for (String member : members) {
+      if (!before.members.contains(member)
+          && servers.stream().noneMatch(server -> isSame(server, member))) {
+        servers.add(member);
+      }
+    }
+    for (String member : before.members) {
+      if (!configuration.members().contains(member)) {
+        servers.removeIf(server -> isSame(server, member));
+      }
+    }
+    return new Known(
+        configuration.version(),
+        servers.isEmpty() ? before.servers : List.copyOf(servers),
+        members);
+  }
+
+  private void use(String servers) {
+    if (!servers.equals(used)) {
+      LOG.log(
+          Level.WARNING,
+          "the ZooKeeper servers have changed to {0}; before you restart this process,"
+              + " update its configuration, which still lists {1}",
+          servers,
+          configured);
+      try {
+        session.updateServerList(servers);
+        used = servers;
+      } catch (IOException e) {
+        LOG.log(
+            Level.WARNING, "cannot switch to the new ZooKeeper servers %s".formatted(servers), e);
+      }
+    }
+  }
+
+  private static Stream<String> servers(String connectString) {
+    return Stream.of(connectString.split(",", -1));
+  }
+
+  private static String host(String server) {
+    return server.substring(0, server.lastIndexOf(':'));
+  }
+
+  private static String port(String server) {
+    return server.substring(server.lastIndexOf(':') + 1);
+  }
+
+  private static boolean isSame(String server, String other) {
+    return server.equals(other) || address(server).equals(address(other));
+  }
+
+  private static InetSocketAddress address(String server) {
+    return new InetSocketAddress(host(server), Integer.parseInt(port(server)));
+  }
+}

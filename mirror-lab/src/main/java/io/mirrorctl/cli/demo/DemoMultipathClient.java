@@ -1,0 +1,243 @@
+package io.mirrorctl.cli.demo;
+
+import io.mirrorctl.core.env.Env;
+import java.io.Closeable;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.net.InetSocketAddress;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * A multipath client for a LUN. Each command uses the path with the fewest commands in flight. A
+ * command that is unanswered when its path breaks is retried on another path, as often as
+ * necessary.
+ *
+ * <p>Threading: safe to call from any thread. Each path executes one command at a time.
+ */
+final class DemoMultipathClient implements Closeable {
+  /**
+   * The delay between a broken connection and the retry of its command on another path, as the
+   * manual requires of initiators.
+   */
+  private static final Duration RECOVERY = Duration.ofSeconds(5);
+
+  private static final Duration PAUSE = Duration.ofMillis(100);
+  private static final long TIMEOUT_MILLIS = 120_000;
+
+  private static final int BUSY = 0x08;
+  private static final int TASK_SET_FULL = 0x28;
+  private static final String NOT_READY = "2/";
+  private static final String UNIT_ATTENTION = "6/";
+
+  private final List<Path> paths = new ArrayList<>();
+  private final Env env;
+
+  /** A command to execute in a session. */
+  @FunctionalInterface
+  private interface Command {
+    DemoInitiator.Answer in(DemoInitiator session) throws IOException;
+  }
+
+  /** One path to the LUN. */
+  private static final class Path {
+    private final InetSocketAddress portal;
+    private final String target;
+    private final String initiator;
+    private final int number;
+
+    /**
+     * The path's session, or empty if the path is down. The field is changed under the path's lock,
+     * but any thread may read it.
+     */
+    private volatile Optional<DemoInitiator> session = Optional.empty();
+
+    /**
+     * The number of commands that are using this path. Guarded by the enclosing multipath client.
+     */
+    private int commands;
+
+    Path(InetSocketAddress portal, String target, String initiator, int number) {
+      this.portal = portal;
+      this.target = target;
+      this.initiator = initiator;
+      this.number = number;
+    }
+
+    /** Logs in if necessary, and returns whether the path has a session. */
+    synchronized boolean open() {
+      if (session.isEmpty()) {
+        try {
+          session = Optional.of(DemoInitiator.login(portal, target, initiator, number));
+        } catch (IOException e) {
+          return false; // The path's head is not serving now.
+        }
+      }
+      return true;
+    }
+
+    /**
+     * Sends a command. Returns an empty result if the path had broken before the command was sent.
+     */
+    synchronized Optional<DemoInitiator.Answer> send(Command command) throws IOException {
+      if (session.isEmpty()) {
+        return Optional.empty();
+      }
+      try {
+        return Optional.of(command.in(session.get()));
+      } catch (IOException e) {
+        close();
+        throw e;
+      }
+    }
+
+    synchronized void close() throws IOException {
+      if (session.isPresent()) {
+        session.get().close();
+        session = Optional.empty();
+      }
+    }
+  }
+
+  private DemoMultipathClient(Env env) {
+    this.env = env;
+  }
+
+  /** Logs in at all portals, and waits until the LUN is ready on each path. */
+  static DemoMultipathClient connect(
+      List<InetSocketAddress> portals, String target, String initiator, Env env)
+      throws IOException {
+    var disk = new DemoMultipathClient(env);
+    try {
+      for (InetSocketAddress portal : portals) {
+        var path = new Path(portal, target, initiator, disk.paths.size());
+        disk.paths.add(path);
+        disk.awaitReady(path);
+      }
+      return disk;
+    } catch (IOException e) {
+      disk.close();
+      throw e;
+    }
+  }
+
+  private void awaitReady(Path path) throws IOException {
+    long since = env.millis();
+    while (!isReady(path)) {
+      pause(since, "%s does not offer the disk".formatted(path.portal));
+    }
+  }
+
+  private static boolean isReady(Path path) {
+    try {
+      return path.open()
+          && path.send(DemoInitiator::testReady).filter(DemoInitiator.Answer::isGood).isPresent();
+    } catch (IOException e) {
+      return false;
+    }
+  }
+
+  /** Fills the buffer from the given offset. */
+  void read(long offset, ByteBuffer into) throws IOException {
+    execute(session -> session.read(offset, into));
+    into.position(into.limit());
+  }
+
+  /** Writes the buffer. The write is acknowledged when this method returns. */
+  void write(long offset, ByteBuffer from) throws IOException {
+    execute(session -> session.write(offset, from));
+    from.position(from.limit());
+  }
+
+  private void execute(Command command) throws IOException {
+    long since = env.millis();
+    while (true) {
+      Optional<DemoInitiator.Answer> answer = tryOnce(command);
+      if (answer.isPresent()) {
+        if (answer.get().isGood()) {
+          return;
+        }
+        if (!isTransient(answer.get())) {
+          throw new IOException("the disk rejected a command: " + answer.get());
+        }
+        pause(since, "the disk still returns " + answer.get());
+      } else if (!hasPath()) {
+        pause(since, "no path to the disk is left");
+      }
+    }
+  }
+
+  /** Makes one attempt. Returns an empty result if the command must be retried on another path. */
+  private Optional<DemoInitiator.Answer> tryOnce(Command command) throws IOException {
+    Optional<Path> path = take();
+    if (path.isEmpty()) {
+      return Optional.empty();
+    }
+    try {
+      return path.get().send(command);
+    } catch (IOException e) {
+      sleep(RECOVERY);
+      return Optional.empty();
+    } finally {
+      release(path.get());
+    }
+  }
+
+  private synchronized Optional<Path> take() {
+    Optional<Path> best =
+        paths.stream()
+            .filter(path -> path.session.isPresent())
+            .min(Comparator.comparingInt(path -> path.commands));
+    best.ifPresent(path -> path.commands++);
+    return best;
+  }
+
+  private synchronized void release(Path path) {
+    path.commands--;
+  }
+
+  /** Logs in again if all paths have broken. Returns false if no head accepts the login. */
+  private boolean hasPath() {
+    boolean isThere = paths.stream().anyMatch(path -> path.session.isPresent());
+    if (!isThere) {
+      for (Path path : paths) {
+        isThere |= path.open();
+      }
+    }
+    return isThere;
+  }
+
+  private static boolean isTransient(DemoInitiator.Answer answer) {
+    return answer.status() == BUSY
+        || answer.status() == TASK_SET_FULL
+        || answer.sense().startsWith(NOT_READY)
+        || answer.sense().startsWith(UNIT_ATTENTION);
+  }
+
+  private void pause(long since, String trouble) throws IOException {
+    if (env.millis() - since > TIMEOUT_MILLIS) {
+      throw new IOException("%s after %d s".formatted(trouble, TIMEOUT_MILLIS / 1000));
+    }
+    sleep(PAUSE);
+  }
+
+  private void sleep(Duration time) throws IOException {
+    try {
+      env.sleep(time);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw (IOException) new InterruptedIOException("interrupted").initCause(e);
+    }
+  }
+
+  @Override
+  public void close() throws IOException {
+    for (Path path : paths) {
+      path.close();
+    }
+  }
+}

@@ -1,0 +1,24 @@
+package io.mirrorctl.node.daemon;
+
+import com.fasterxml.jackson.annotation.JsonInclude;
+import io.mirrorctl.core.block.AioEngine;
+import java.util.Optional;
+
+/**
+ * A report of how a node submits requests to local disks. The component names are the JSON keys.
+ *
+ * @param by {@code aio} or {@code threads}
+ * @param reason the reason why the node does not use Linux AIO, which needs less CPU time
+ */
+@JsonInclude(JsonInclude.Include.NON_ABSENT)
+public record DiskIoEngineReport(String by, Optional<String> reason) {
+  public static DiskIoEngineReport ofProcess() {
+    Optional<String> refusal = AioEngine.refusal();
+    return new DiskIoEngineReport(refusal.isPresent() ? "threads" : "aio", refusal);
+  }
+
+  /** Returns a human-readable notice if Linux AIO is unavailable, and empty otherwise. */
+  public Optional<String> notice() {
+    return reason.map("disk I/O uses threads because Linux AIO is unavailable: "::concat);
+  }
+}

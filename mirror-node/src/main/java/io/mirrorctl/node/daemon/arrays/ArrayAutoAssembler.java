@@ -1,0 +1,414 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import static java.util.stream.Collectors.toMap;
+
+import com.google.common.base.Strings;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Backoff;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.DiskScanResult;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ScanConfig;
+import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.disks.AutoAssemblyDecision;
+import io.mirrorctl.node.daemon.disks.DiskCatalog;
+import io.mirrorctl.node.daemon.disks.LastKnownDisks;
+import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentSkipListMap;
+import java.util.concurrent.Future;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+import java.util.stream.Stream;
+
+/**
+ * The scanner that assembles the configured arrays. The scanner runs when the node starts and on
+ * request. If the disks of an array are missing at startup, the scanner retries until they appear.
+ * The first retry follows after 1 s, and the delay then grows to 4 s, and later to 10 s.
+ *
+ * <p>Disks can come up later than the node. The node therefore waits 30 s for missing disks, even
+ * if an array is allowed to start without them. See also {@link DegradedStartPolicy}.
+ *
+ * <p>Threading: safe to call from any thread; only one scan runs at a time.
+ */
+public final class ArrayAutoAssembler {
+  private static final System.Logger LOG = System.getLogger(ArrayAutoAssembler.class.getName());
+  private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10));
+
+  /** How long after its start the node expects disks to appear. */
+  private static final long DISK_WAIT_MILLIS = DegradedStartPolicy.GRACE_PERIOD.toMillis();
+
+  private static final Backoff STARTUP_BACKOFF =
+      new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(4));
+
+  private final String node;
+  private final ScanConfig config;
+  private final DiskCatalog catalog;
+  private final AutoAssemblyDecision.ScanningNode looker;
+  private final RunningArrayRegistry arrays;
+  private final Env env;
+  private final long sinceMillis;
+  private final ReentrantLock scanning = new ReentrantLock();
+
+  /** The configured arrays that have not been in use since the node started. */
+  private final ConcurrentSkipListMap<String, Missing> missing = new ConcurrentSkipListMap<>();
+
+  /**
+   * The remembered arrays, which were recorded for automatic start. The node starts these arrays in
+   * the same way as configured arrays.
+   */
+  private final Map<String, WantedArray> adopted = new ConcurrentSkipListMap<>();
+
+  /**
+   * The arrays whose last assembly failed for a reason that a degraded start cannot resolve.
+   * Guarded by {@link #scanning} for writing.
+   */
+  private final Set<String> needOperator = ConcurrentHashMap.newKeySet();
+
+  /** An array for which the node is waiting. */
+  private static final class Missing {
+    private volatile String reason;
+
+    /**
+     * Whether the array is no longer wanted. The thread that stops the array sets this flag, even
+     * while the array is being assembled.
+     */
+    private volatile boolean unwanted;
+
+    private Missing(String reason) {
+      this.reason = reason;
+    }
+  }
+
+  public ArrayAutoAssembler(
+      String node,
+      ScanConfig config,
+      DiskCatalog catalog,
+      AutoAssemblyDecision.ScanningNode looker,
+      RunningArrayRegistry arrays,
+      Env env) {
+    this.node = node;
+    this.config = config;
+    this.catalog = catalog;
+    this.looker = looker;
+    this.arrays = arrays;
+    this.env = env;
+    this.sinceMillis = env.millis();
+  }
+
+  /**
+   * Assembles the configured arrays. An array that cannot be assembled is retried later, and the
+   * node serves its other arrays in the meantime.
+   *
+   * @param unwanted returns true to cancel the scan; checked before each array
+   */
+  public void begin(BooleanSupplier unwanted) throws InterruptedException {
+    begin(config.arrays(), unwanted);
+  }
+
+  private void begin(List<WantedArray> wanted, BooleanSupplier unwanted)
+      throws InterruptedException {
+    if (wanted.isEmpty()) {
+      return;
+    }
+    for (DiskScanResult.Entry array : scan(applyGracePeriod(wanted), unwanted).arrays()) {
+      reason(array)
+          .ifPresent(reason -> {
+            LOG.log(
+                Level.WARNING,
+                "array {0} has not been started yet; assembly will be retried: {1}",
+                array.name(),
+                reason);
+            missing.put(array.name(), new Missing(reason));
+          });
+    }
+    tryAfter(BACKOFF.first());
+  }
+
+  /** Assembles additional arrays as if they were configured, and keeps retrying those that fail. */
+  public void adopt(List<WantedArray> wanted, BooleanSupplier unwanted)
+      throws InterruptedException {
+    wanted.forEach(array -> adopted.put(array.name(), array));
+    begin(wanted, unwanted);
+  }
+
+  private Stream<WantedArray> allWanted() {
+    return Stream.concat(config.arrays().stream(), adopted.values().stream());
+  }
+
+  private boolean expectsDisks() {
+    return env.millis() - sinceMillis < DISK_WAIT_MILLIS;
+  }
+
+  /**
+   * Returns the configured arrays, each with the options that currently apply to an automatic
+   * start. During the startup grace period, a writable array requires all its disks.
+   */
+  private List<WantedArray> applyGracePeriod(List<WantedArray> wanted) {
+    return expectsDisks()
+        ? wanted.stream()
+            .map(array -> mayStartDegraded(array) ? requiringAllDisks(array) : array)
+            .toList()
+        : wanted;
+  }
+
+  /** Returns whether the array is writable and is allowed to start with missing members. */
+  private static boolean mayStartDegraded(WantedArray array) {
+    return array.run() && !array.readOnly();
+  }
+
+  private static WantedArray requiringAllDisks(WantedArray array) {
+    return new WantedArray(
+        array.name(), array.disks(), array.uuid(), false, array.readOnly(), array.coherent());
+  }
+
+  /** Returns why an array was not started automatically. */
+  private Optional<String> reason(DiskScanResult.Entry array) {
+    boolean waits =
+        expectsDisks()
+            && config.arrays().stream()
+                .anyMatch(one -> one.name().equals(array.name()) && mayStartDegraded(one));
+    return array
+        .reason()
+        .map(reason ->
+            waits && !needOperator.contains(array.name())
+                ? "%s; because run: true is set, the array starts with the available disks %d s after the node starts"
+                    .formatted(reason, DISK_WAIT_MILLIS / 1000)
+                : reason);
+  }
+
+  private void tryAfter(Duration pause) {
+    if (!missing.isEmpty()) {
+      Future<?> _ = env.after(pause, () -> env.ioWhenPossible(() -> tryMissing(pause)));
+    }
+  }
+
+  private void tryMissing(Duration pause) {
+    if (arrays.hasEnded()) {
+      return;
+    }
+    try {
+      Map<String, Missing> tried = Map.copyOf(missing);
+      List<WantedArray> wanted =
+          allWanted().filter(array -> tried.containsKey(array.name())).toList();
+      if (wanted.isEmpty()) {
+        return;
+      }
+      for (DiskScanResult.Entry array : scan(applyGracePeriod(wanted), arrays::hasEnded).arrays()) {
+        settle(array, tried.get(array.name()));
+      }
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "{0}", e.getMessage());
+    } catch (RuntimeException e) {
+      LOG.log(Level.ERROR, "scanning for arrays failed because of a bug", e);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      return;
+    }
+    if (!arrays.hasEnded()) {
+      tryAfter((expectsDisks() ? STARTUP_BACKOFF : BACKOFF).after(pause));
+    }
+  }
+
+  private void settle(DiskScanResult.Entry array, Missing waited)
+      throws IOException, InterruptedException {
+    Optional<String> why = reason(array);
+    if (why.isPresent()) {
+      String reason = why.get();
+      if (!waited.reason.equals(reason) && !waited.unwanted) {
+        LOG.log(Level.WARNING, "array {0} has not been started yet: {1}", array.name(), reason);
+      }
+      waited.reason = reason;
+      return;
+    }
+    missing.remove(array.name(), waited);
+    boolean ours = array.outcome() == DiskScanResult.Outcome.ASSEMBLED;
+    if (waited.unwanted && ours && arrays.runs(array.name())) {
+      arrays.stop(array.name());
+    }
+  }
+
+  /**
+   * Scans the disks and assembles the configured arrays or, if none is configured, the arrays that
+   * are found.
+   */
+  public DiskScanResult scan() throws IOException, InterruptedException {
+    if (!catalog.search().hasPatterns() && config.arrays().isEmpty()) {
+      throw ArrayException.failed(
+          "node %s has no disk locations configured; start it with --config FILE, where the file has a disks: or arrays: entry"
+              .formatted(node));
+    }
+    DiskScanResult result = scan(config.arrays(), () -> false);
+    result.arrays().stream()
+        .filter(array -> array.reason().isEmpty())
+        .forEach(array -> missing.remove(array.name()));
+    return result;
+  }
+
+  /**
+   * Scans the disks and assembles the wanted arrays. If {@code wanted} is empty, this method
+   * assembles every array that it finds.
+   */
+  private DiskScanResult scan(Collection<WantedArray> wanted, BooleanSupplier unwanted)
+      throws InterruptedException {
+    scanning.lockInterruptibly();
+    try {
+      Map<String, UUID> running = running();
+      MemberDiskScanner.Result look =
+          catalog.scan(
+              wanted.stream()
+                  .flatMap(array -> array.uuid().stream())
+                  .filter(uuid -> !running.containsValue(uuid))
+                  .toList());
+      List<AutoAssemblyDecision> choices =
+          wanted.isEmpty()
+              ? AutoAssemblyDecision.found(look, running, looker)
+              : AutoAssemblyDecision.configured(wanted, look, running);
+      List<DiskScanResult.Entry> entries = new ArrayList<>();
+      for (AutoAssemblyDecision choice : choices) {
+        if (unwanted.getAsBoolean()) {
+          break;
+        }
+        entries.add(carryOut(choice));
+      }
+      return new DiskScanResult(look.looked(), entries, look.leftOut());
+    } finally {
+      scanning.unlock();
+    }
+  }
+
+  private Map<String, UUID> running() {
+    return arrays.all().stream().collect(toMap(RunningArray::name, RunningArray::uuid));
+  }
+
+  private DiskScanResult.Entry carryOut(AutoAssemblyDecision choice) throws InterruptedException {
+    needOperator.remove(choice.name());
+    return switch (choice.verdict()) {
+      case AutoAssemblyDecision.Verdict.Running _ ->
+          entry(choice.name(), choice.uuid(), DiskScanResult.Outcome.RUNNING, null);
+      case AutoAssemblyDecision.Verdict.Missing(String reason) -> {
+        needOperator.add(choice.name());
+        yield entry(choice.name(), choice.uuid(), DiskScanResult.Outcome.FAILED, reason);
+      }
+      case AutoAssemblyDecision.Verdict.Foreign(String reason) ->
+          entry(choice.name(), choice.uuid(), DiskScanResult.Outcome.FOREIGN, reason);
+      case AutoAssemblyDecision.Verdict.Start(NodeRequest.Assemble request) -> {
+        try {
+          UUID uuid = arrays.assemble(request, choice.uuid()).uuid();
+          yield entry(choice.name(), Optional.of(uuid), DiskScanResult.Outcome.ASSEMBLED, null);
+        } catch (IOException e) {
+          noteRemedy(choice.name(), e);
+          String reason = Strings.nullToEmpty(e.getMessage());
+          String about = choice.name() + ": ";
+          yield startDegraded(
+              choice,
+              request,
+              reason.startsWith(about) ? reason.substring(about.length()) : reason);
+        }
+      }
+    };
+  }
+
+  /**
+   * Tries a degraded start of an array that the node is waiting for. This method is called after
+   * the normal start has failed for the given reason.
+   */
+  private DiskScanResult.Entry startDegraded(
+      AutoAssemblyDecision choice, NodeRequest.Assemble request, String reason) {
+    String name = choice.name();
+    Optional<UUID> uuid = choice.uuid().or(() -> lastUuid(name));
+    Missing waited = missing.get(name);
+    try {
+      return waited != null
+              && uuid.isPresent()
+              && !request.run()
+              && arrays.startDegraded(
+                  request, uuid.get(), choice.uuid(), sinceMillis, () -> waited.unwanted)
+          ? entry(name, uuid, DiskScanResult.Outcome.ASSEMBLED, null)
+          : entry(name, choice.uuid(), DiskScanResult.Outcome.FAILED, reason);
+    } catch (IOException e) {
+      noteRemedy(name, e);
+      return entry(
+          name,
+          choice.uuid(),
+          DiskScanResult.Outcome.FAILED,
+          DegradedStartPolicy.explain(reason, e));
+    }
+  }
+
+  private void noteRemedy(String array, IOException failure) {
+    if (ArrayException.remedyOf(failure) == ArrayException.Remedy.OPERATOR
+        || (failure instanceof CommandException refusal && refusal.code() == ExitCode.PROTECTED)) {
+      needOperator.add(array);
+    }
+  }
+
+  private Optional<UUID> lastUuid(String name) {
+    return catalog.last().of(name).map(LastKnownDisks.Last::array);
+  }
+
+  private static DiskScanResult.Entry entry(
+      String name, Optional<UUID> uuid, DiskScanResult.Outcome outcome, String reason) {
+    return new DiskScanResult.Entry(
+        name, uuid.map(MdUuid::format), outcome, Optional.ofNullable(reason));
+  }
+
+  /** Returns the configured arrays that are not in use yet. */
+  public List<NotRunningArray> missing() {
+    return missing.keySet().stream()
+        .flatMap(name ->
+            reason(name)
+                .map(why ->
+                    new NotRunningArray(
+                        name, why, NotRunningArray.Cause.NEVER_IN_USE, OptionalLong.empty()))
+                .stream())
+        .toList();
+  }
+
+  /**
+   * Returns the arrays that were in use and will be reassembled, followed by the configured arrays
+   * that are not in use yet.
+   */
+  public List<NotRunningArray> absent() {
+    return Stream.concat(
+            arrays.away().stream().map(gone -> gone.absent(env.millis())), missing().stream())
+        .toList();
+  }
+
+  /** Returns why a configured array is not in use yet. */
+  public Optional<String> reason(String array) {
+    return Optional.ofNullable(missing.get(array))
+        .filter(_ -> !arrays.runs(array)) // An operator may have assembled the array manually.
+        .map(waited -> waited.reason);
+  }
+
+  /**
+   * Stops retrying an array. Returns false if the node was not waiting for the array, or if the
+   * array is already running.
+   */
+  public boolean forget(String array) {
+    Missing waited = missing.remove(array);
+    if (waited != null) {
+      waited.unwanted = true;
+    }
+    boolean abandoned = waited != null && !arrays.runs(array);
+    if (abandoned) {
+      lastUuid(array).ifPresent(arrays::abandoned);
+    }
+    return abandoned;
+  }
+}

@@ -1,0 +1,395 @@
+package io.mirrorctl.node.daemon.commands;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.DryRun;
+import io.mirrorctl.core.array.RefusedByPeerException;
+import io.mirrorctl.core.array.SearchTime;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.content.DiskContentSize;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.arrays.PeerAddedDiskLocator;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
+import io.mirrorctl.node.daemon.control.ControlServer;
+import io.mirrorctl.node.daemon.disks.OpenDiskSet;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import java.io.IOException;
+import java.util.Optional;
+
+/**
+ * The commands that change an array. The commands change the disks, the number of disks, the size,
+ * the bitmap, the logical block size and the checksums. A refused change leaves the array
+ * unchanged.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+final class ArrayManagementCommands {
+  private final SlotOwnerLookup slots;
+  private final RunningArrayRegistry arrays;
+  private final IscsiFrontEnd iscsi;
+  private final OfflineArrayReconfigurer atStop;
+  private final ChecksumSettingCommands checksums;
+  private final PeerAddedDiskLocator announcements;
+  private final Env env;
+
+  ArrayManagementCommands(
+      SlotOwnerLookup slots,
+      RunningArrayRegistry arrays,
+      IscsiFrontEnd iscsi,
+      PeerAddedDiskLocator announcements,
+      Env env) {
+    this.slots = slots;
+    this.arrays = arrays;
+    this.iscsi = iscsi;
+    this.atStop = new OfflineArrayReconfigurer(slots, arrays, iscsi);
+    this.checksums = new ChecksumSettingCommands();
+    this.announcements = announcements;
+    this.env = env;
+  }
+
+  RunningArray add(NodeRequest.Add request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    RunningArray array = changeable(request.array());
+    if (array.has(request.disk())) {
+      DryRun.Entry _ = checkInPlace(array, request);
+      RunningArray _ = change(array, () -> array.members().remove(request.disk()));
+    }
+    return addDisk(
+        array,
+        request.disk(),
+        request.force(),
+        disk -> array.members().add(disk, request.force()),
+        (shared, disk) -> shared.add(disk, request.force(), searchTimeout(array, disk, listener)));
+  }
+
+  /**
+   * Re-adds a disk. The command also succeeds if the automatic re-add has already returned the disk
+   * to the array.
+   */
+  RunningArray reAdd(NodeRequest.ReAdd request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    RunningArray array = changeable(request.array());
+    try {
+      return reAdd(array, request, listener);
+    } catch (IOException e) {
+      if (array.mirror().reAdd().hasReturned(request.disk())) {
+        return array;
+      }
+      throw e;
+    }
+  }
+
+  private RunningArray reAdd(
+      RunningArray array, NodeRequest.ReAdd request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    if (array.has(request.disk())) {
+      return change(array, () -> array.members().reAdd(request.disk()));
+    }
+    return addDisk(
+        array,
+        request.disk(),
+        false,
+        disk -> array.members().reAdd(disk),
+        (shared, disk) -> shared.reAdd(disk, searchTimeout(array, disk, listener)));
+  }
+
+  RunningArray replace(NodeRequest.Replace request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    RunningArray array = changeable(request.array());
+    if (array.has(request.with())) {
+      return change(array, () -> array.members().replaceWithSpare(request.disk(), request.with()));
+    }
+    return addDisk(
+        array,
+        request.with(),
+        request.force(),
+        disk -> array.members().replace(request.disk(), disk, request.force()),
+        (shared, disk) ->
+            shared.replace(
+                request.disk(), disk, request.force(), searchTimeout(array, disk, listener)));
+  }
+
+  /**
+   * Fails a disk. This command runs concurrently with other changes, because another change may be
+   * blocked on the same disk.
+   */
+  RunningArray fail(NodeRequest.Fail request) throws IOException, InterruptedException {
+    RunningArray array = changeable(request.array());
+    apply(array, () -> array.members().fail(request.disk()));
+    return array;
+  }
+
+  RunningArray remove(NodeRequest.Remove request) throws IOException, InterruptedException {
+    RunningArray array = changeable(request.array());
+    return change(array, () -> array.members().remove(request.disk()));
+  }
+
+  RunningArray grow(NodeRequest.Grow request) throws IOException, InterruptedException {
+    RunningArray array = changeable(request.array());
+    return change(
+        array,
+        () -> {
+          // Validate first; otherwise half of the request could be refused after the other half was
+          // applied.
+          String _ = wouldGrow(array, request);
+          if (request.members().isPresent()) {
+            array.members().growMembers(request.members().getAsInt());
+          }
+          if (request.sizeBytes().isPresent()) {
+            array
+                .members()
+                .growSize(sectors(array, request), request.force(), request.assumeClean());
+          }
+        });
+  }
+
+  private String wouldGrow(RunningArray array, NodeRequest.Grow request) throws IOException {
+    boolean recomputesChecksums = checksums.areRecomputed(array, request);
+    if (request.sizeBytes().isPresent()) {
+      checkContentsFit(array, sectors(array, request));
+    }
+    return new DryRunDescriber(arrays).grow(array, request)
+        + (recomputesChecksums ? ", and its checksums would be computed again" : "");
+  }
+
+  /** Refuses to truncate a recognized file system or partition, even with {@code --force}. */
+  private void checkContentsFit(RunningArray array, long sectors) throws IOException {
+    if (sectors >= array.status().sizeSectors()) {
+      return;
+    }
+    int sectorBytes =
+        iscsi
+            .use(array.uuid())
+            .map(use -> use.lun().blockSize())
+            .orElse(array.mirror().sectorBytes());
+    Optional<DiskContentSize> contents = DiskContentSize.of(array.mirror().device(), sectorBytes);
+    if (contents.isPresent() && contents.get().sectors() > sectors) {
+      throw ArrayException.refused(
+          "the %s on the array ends at %d KiB, so shrinking the array to %d KiB would destroy it; shrink it first, or, if you no longer need its data, erase it with wipefs -a on the attached array"
+              .formatted(
+                  contents.get().kind(), Math.ceilDiv(contents.get().sectors(), 2), sectors / 2));
+    }
+  }
+
+  /** Returns the requested size in sectors. */
+  static long sectors(RunningArray array, NodeRequest.Grow request) throws IOException {
+    long bytes = request.sizeBytes().orElseThrow();
+    int step = array.mirror().device().blockSizes().preferred();
+    long sectors =
+        bytes == NodeRequest.Grow.LARGEST
+            ? array.members().largestSize()
+            : bytes / step * step / SectorRange.SECTOR_BYTES;
+    if (sectors == 0) {
+      throw new CommandException(
+          ExitCode.USAGE, "an array cannot be smaller than %d bytes".formatted(step));
+    }
+    return sectors;
+  }
+
+  RunningArray changeBitmap(NodeRequest.ChangeBitmap request)
+      throws IOException, InterruptedException {
+    return withArray(request.array(), array -> atStop.change(array, request));
+  }
+
+  RunningArray changeLogicalBlocks(NodeRequest.ChangeLogicalBlocks request)
+      throws IOException, InterruptedException {
+    return withArray(request.array(), array -> atStop.change(array, request));
+  }
+
+  RunningArray changeSectorSize(NodeRequest.ChangeSectorSize request)
+      throws IOException, InterruptedException {
+    return withArray(request.array(), array -> atStop.change(array, request));
+  }
+
+  RunningArray changeChecksums(NodeRequest.ChangeChecksums request)
+      throws IOException, InterruptedException {
+    RunningArray array = changeable(request.array());
+    return change(array, () -> checksums.change(array, request));
+  }
+
+  /** Specifies the location of a disk that another node is adding. */
+  RunningArray confirm(NodeRequest.Confirm request) throws IOException {
+    RunningArray array = changeable(request.array());
+    if (request.disk().isPresent()) {
+      announcements.confirm(array.name(), request.disk().get());
+    } else {
+      announcements.missing(array.name());
+    }
+    return array;
+  }
+
+  /** Describes what a change would do. */
+  String dryRun(NodeRequest<?> change) throws IOException, InterruptedException {
+    var run = new DryRunDescriber(arrays);
+    return switch (change) {
+      case NodeRequest.Add r ->
+          withArray(
+              r.array(),
+              array ->
+                  array.has(r.disk())
+                      ? DryRunDescriber.entry(array, r.disk(), checkInPlace(array, r))
+                      : run.add(array, r));
+      case NodeRequest.ReAdd r -> withArray(r.array(), array -> run.reAdd(array, r));
+      case NodeRequest.Remove r -> withArray(r.array(), array -> run.remove(array, r));
+      case NodeRequest.Replace r -> withArray(r.array(), array -> run.replace(array, r));
+      case NodeRequest.Grow r -> withArray(r.array(), array -> wouldGrow(array, r));
+      case NodeRequest.ChangeBitmap r ->
+          withArray(r.array(), array -> atStop.wouldChange(array, r));
+      case NodeRequest.ChangeLogicalBlocks r ->
+          withArray(r.array(), array -> atStop.wouldChange(array, r));
+      case NodeRequest.ChangeSectorSize r ->
+          withArray(r.array(), array -> atStop.wouldChange(array, r));
+      case NodeRequest.ChangeChecksums r ->
+          withArray(r.array(), array -> checksums.wouldChange(array, r));
+      default -> throw new IllegalArgumentException("no dry run of " + change);
+    };
+  }
+
+  private interface Work<T> {
+    T on(RunningArray array) throws IOException, InterruptedException;
+  }
+
+  /** Runs an action on a writable array. Refusals are prefixed with the array's name. */
+  private <T> T withArray(String name, Work<T> work) throws IOException, InterruptedException {
+    RunningArray array = changeable(name);
+    try {
+      return work.on(array);
+    } catch (ArrayException e) {
+      throw e.about(name);
+    }
+  }
+
+  private RunningArray changeable(String name) throws ArrayException {
+    RunningArray array = arrays.find(name);
+    if (array.mirror().isReadOnly()) {
+      throw ArrayException.failed(
+          name + " was assembled read-only; stop it and assemble it without --readonly");
+    }
+    return array;
+  }
+
+  /**
+   * Checks a new disk that has the same address as a faulty member. The check runs before the
+   * faulty member is removed to make room for the new disk.
+   */
+  private DryRun.Entry checkInPlace(RunningArray array, NodeRequest.Add request)
+      throws IOException {
+    if (array.usedDisks().contains(request.disk())) {
+      throw ArrayException.failed(
+          "%s is in %s already; to replace it with a new disk at the same address, fail it first"
+              .formatted(request.disk(), array.name()));
+    }
+    try (BlockDevice disk = announcements.inspect(request.disk())) {
+      return array.members().dryRun().addInPlace(disk, request.force());
+    } catch (ArrayException e) {
+      throw e.about(array.name());
+    }
+  }
+
+  /** Applies a change once all earlier changes have completed. */
+  private RunningArray change(RunningArray array, RunningArray.Change change)
+      throws IOException, InterruptedException {
+    array.change(() -> apply(array, change));
+    return array;
+  }
+
+  private void apply(RunningArray array, RunningArray.Change change)
+      throws IOException, InterruptedException {
+    try {
+      change.apply();
+    } catch (RefusedByPeerException e) {
+      throw ArrayException.failed(
+          "%s: node %s refused: %s; the array is unchanged"
+              .formatted(array.name(), slots.nameOf(array, e.slot()), e.reason()),
+          e);
+    } catch (ArrayException e) {
+      throw e.about(array.name());
+    }
+  }
+
+  /**
+   * A callback that receives a disk. The callback takes ownership of the disk unless it throws an
+   * exception.
+   */
+  private interface DiskConsumer {
+    void take(BlockDevice disk) throws IOException;
+  }
+
+  /** An action that takes ownership of a disk for a clustered array, or throws. */
+  private interface SharedDiskConsumer {
+    void take(ClusterArray array, BlockDevice disk) throws IOException;
+  }
+
+  /**
+   * Opens a disk and hands it to the array. Adding a disk to a clustered array may take a long
+   * time. Other commands can therefore run during the addition, and the array itself refuses
+   * conflicting changes.
+   */
+  private RunningArray addDisk(
+      RunningArray array,
+      String disk,
+      boolean force,
+      DiskConsumer alone,
+      SharedDiskConsumer together)
+      throws IOException, InterruptedException {
+    Optional<ClusterArray> shared = array.shared();
+    if (shared.isEmpty()) {
+      return change(array, () -> addDisk(array, disk, force, alone));
+    }
+    try {
+      addDisk(array, disk, force, device -> together.take(shared.get(), device));
+    } catch (RefusedByPeerException e) {
+      throw ArrayException.failed(
+          "%s: node %s refused %s: %s; the array is unchanged"
+              .formatted(array.name(), slots.nameOf(array, e.slot()), disk, e.reason()),
+          e);
+    } catch (ArrayException e) {
+      throw e.about(array.name());
+    }
+    return array;
+  }
+
+  /**
+   * Opens a disk and hands it to the action. The disk is closed if the array does not accept it.
+   */
+  private void addDisk(RunningArray array, String disk, boolean force, DiskConsumer taker)
+      throws IOException {
+    BlockDevice device = arrays.openFor(array, disk, force);
+    try {
+      taker.take(device);
+    } catch (IOException | RuntimeException | Error e) {
+      OpenDiskSet.closeAfter(device, e);
+      throw e;
+    }
+  }
+
+  /**
+   * Returns the policy that limits how long other nodes may search for a disk. The search continues
+   * until the client disconnects or a time limit expires.
+   */
+  private SearchTime searchTimeout(
+      RunningArray array, BlockDevice disk, ControlServer.Listener listener) {
+    SearchTime limited = SearchTime.limited(env);
+    return unseen -> {
+      listener.heartbeat();
+      try {
+        limited.await(unseen);
+      } catch (RefusedByPeerException e) {
+        String node = slots.nameOf(array, e.slot());
+        throw ArrayException.failed(
+            ("node %s did not find %s within %d s, so the array is unchanged; on that"
+                    + " node, make the disk visible, add its path to the disks that the node"
+                    + " scans, or specify its location with mirrorctl confirm %s PATH while it is"
+                    + " being added")
+                .formatted(node, disk.name(), SearchTime.LIMIT.toSeconds(), array.name()),
+            e);
+      }
+    };
+  }
+}

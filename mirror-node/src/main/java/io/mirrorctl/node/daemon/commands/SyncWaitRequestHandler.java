@@ -1,0 +1,200 @@
+package io.mirrorctl.node.daemon.commands;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.Checksums;
+import io.mirrorctl.core.array.Mismatch;
+import io.mirrorctl.core.array.Scrubbing;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.resync.ScrubReport;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ScrubResult;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.arrays.SlotOwnerLookup;
+import io.mirrorctl.node.daemon.control.ControlServer;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+
+/**
+ * The handler for requests that wait until a resync, rebuild or check has finished. The handler
+ * reports progress during the wait.
+ *
+ * <p>Threading: any thread.
+ */
+record SyncWaitRequestHandler(
+    RunningArrayRegistry arrays, SlotOwnerLookup slots, EventFeed events, Env env) {
+  /** The interval at which the node reports progress to the client and checks for completion. */
+  private static final long TICK_MILLIS = 200;
+
+  /** Compares all members. The check is cancelled if the request ends early. */
+  ScrubResult scrub(NodeRequest.Scrub request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    RunningArray array = arrays.find(request.array());
+    Scrubbing.Correction correction = correction(request);
+    return follow(array, array.sync().scrub(correction), correction, listener);
+  }
+
+  /** Waits for a check or repair, and cancels it if the client disconnects. */
+  ScrubResult follow(
+      RunningArray array,
+      CompletableFuture<ScrubReport> result,
+      Scrubbing.Correction correction,
+      ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    try {
+      return result(awaitReport(array, result, listener), correction);
+    } finally {
+      if (!result.isDone()) {
+        array.sync().cancelScrub();
+      }
+    }
+  }
+
+  private static Scrubbing.Correction correction(NodeRequest.Scrub request) {
+    if (!request.repair()) {
+      return request.mend() ? new Scrubbing.Correction.Mend() : new Scrubbing.Correction.Off();
+    }
+    return request.from().isPresent()
+        ? new Scrubbing.Correction.FromDisk(request.from().get())
+        : new Scrubbing.Correction.FromReader();
+  }
+
+  private ScrubReport awaitReport(
+      RunningArray array, CompletableFuture<ScrubReport> result, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    while (true) {
+      try {
+        return result.get(TICK_MILLIS, TimeUnit.MILLISECONDS);
+      } catch (TimeoutException _) {
+        tick(array, listener);
+      } catch (ExecutionException e) {
+        throw new IOException(e.getCause().getMessage(), e.getCause());
+      }
+    }
+  }
+
+  private void tick(RunningArray array, ControlServer.Listener listener) throws IOException {
+    var state = slots.sync(array);
+    if (state.isPresent()) {
+      listener.progress(state.get());
+    } else {
+      listener.heartbeat();
+    }
+  }
+
+  /** Waits until the array has reached the requested state, and returns the array. */
+  RunningArray await(NodeRequest.Wait request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    RunningArray array = arrays.find(request.array());
+    long end =
+        request.timeoutMillis().isPresent()
+            ? env.millis() + request.timeoutMillis().getAsLong()
+            : Long.MAX_VALUE;
+    try (EventFeed.Subscription changes = events.subscribe()) {
+      while (!hasReachedStably(array, request.until())) {
+        long left = end - env.millis();
+        if (left <= 0) {
+          throw new IOException(
+              "%s is not %s after %d ms"
+                  .formatted(
+                      array.name(),
+                      switch (request.until()) {
+                        case IDLE -> "idle";
+                        case IN_SYNC -> "in sync";
+                        case CHECKSUMS -> "covered by checksums";
+                      },
+                      request.timeoutMillis().orElse(0)));
+        }
+        tick(array, listener);
+        changes.next(Math.min(TICK_MILLIS, left));
+      }
+    }
+    return array;
+  }
+
+  /**
+   * Returns whether the array has reached the requested state and stays in that state. A shared
+   * array is checked twice, because the copying after a node's death starts only after a short
+   * delay.
+   */
+  private boolean hasReachedStably(RunningArray array, NodeRequest.Wait.Until until)
+      throws IOException, InterruptedException {
+    if (!hasReached(array, until)) {
+      return false;
+    }
+    if (array.shared().filter(ClusterArray::isInUseElsewhere).isEmpty()) {
+      return true;
+    }
+    env.sleep(Duration.ofMillis(TICK_MILLIS));
+    return hasReached(array, until);
+  }
+
+  private boolean hasReached(RunningArray array, NodeRequest.Wait.Until until) throws IOException {
+    if (arrays.find(array.name()) != array) {
+      throw ArrayException.failed(array.name() + " was stopped meanwhile");
+    }
+    boolean idle = array.sync().isSettled() && slots.areOthersIdle(array);
+    ArrayStatus status = array.status();
+    if (until == NodeRequest.Wait.Until.IDLE || !idle) {
+      return idle;
+    }
+    if (until == NodeRequest.Wait.Until.CHECKSUMS && isCovered(array, status)) {
+      return true;
+    }
+    if (status.degraded()) {
+      throw ArrayException.failed(
+          array.name() + " is degraded and no rebuild is in progress; add a disk");
+    }
+    return until == NodeRequest.Wait.Until.IN_SYNC;
+  }
+
+  private static boolean isCovered(RunningArray array, ArrayStatus status) throws ArrayException {
+    Checksums checksums = array.mirror().checksums();
+    if (!checksums.isEnabled()) {
+      throw ArrayException.failed(
+          "%1$s has no checksums; to add them, run mirrorctl grow %1$s --checksums on"
+              .formatted(array.name()));
+    }
+    boolean covered = checksums.work().isComplete();
+    if (!covered && status.readOnly()) {
+      throw ArrayException.failed(
+          array.name()
+              + " was assembled read-only, so checksums cannot be computed; stop it"
+              + " and assemble it without --readonly");
+    }
+    return covered;
+  }
+
+  private static ScrubResult result(ScrubReport report, Scrubbing.Correction correction) {
+    long proven = report.provenSectors() * SectorRange.SECTOR_BYTES;
+    boolean mends =
+        correction instanceof Scrubbing.Correction.Mend
+            || correction instanceof Scrubbing.Correction.FromReader;
+    return new ScrubResult(
+        report.action(),
+        report.complete(),
+        report.checkedSectors() * SectorRange.SECTOR_BYTES,
+        report.mismatchSectors() * SectorRange.SECTOR_BYTES,
+        report.mismatches().stream().map(SyncWaitRequestHandler::range).toList(),
+        report.checksumErrorSectors() * SectorRange.SECTOR_BYTES,
+        proven,
+        mends ? proven : 0);
+  }
+
+  private static ScrubResult.Range range(Mismatch mismatch) {
+    return new ScrubResult.Range(
+        mismatch.range().start(),
+        mismatch.range().end() - 1,
+        mismatch.groups().stream().map(List::<String>copyOf).toList(),
+        mismatch.wrong());
+  }
+}

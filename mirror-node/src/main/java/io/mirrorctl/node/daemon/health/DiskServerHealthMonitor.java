@@ -1,0 +1,106 @@
+package io.mirrorctl.node.daemon.health;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DiskPathCheckCache;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.NbdTls;
+import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.ProblemCode;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.Future;
+import java.util.stream.Stream;
+
+/**
+ * Computes and logs the problems of a disk server.
+ *
+ * <p>Threading: any thread. No method waits for the disk.
+ */
+public final class DiskServerHealthMonitor implements AutoCloseable {
+  private final String name;
+  private final Env env;
+  private final DiskPathCheckCache path;
+  private final AsyncProbeResultCache<HostResourceStatus> resources;
+  private final HealthProblemTracker tracker;
+  private final List<Future<?>> timers;
+
+  /** Starts to monitor the disk, the directory of the state file and the server's certificates. */
+  public DiskServerHealthMonitor(BlockDevice disk, Path stateFile, NbdTls tls, Env env) {
+    this.name = disk.name();
+    this.env = env;
+    this.path = new DiskPathCheckCache(disk);
+    List<Path> directories = Stream.ofNullable(stateFile.toAbsolutePath().getParent()).toList();
+    List<Path> certificates =
+        Stream.concat(tls.certificates().stream(), tls.clientAuthority().stream()).toList();
+    this.resources =
+        new AsyncProbeResultCache<>(
+            "free space and certificates",
+            HostResourceStatus.UNKNOWN,
+            HostResourceStatus.INTERVAL,
+            () -> HostResourceStatus.measure(Optional.of(disk), directories, certificates),
+            env);
+    this.tracker = new HealthProblemTracker(name, _ -> {}, env);
+    var cycle =
+        new AsyncProbeResultCache<Boolean>(
+            "the health of the disk server", true, Duration.ZERO, this::cycle, env);
+    this.timers =
+        List.of(
+            env.repeat("check the path of the disk", DiskPathCheckCache.INTERVAL, path::poll),
+            env.repeat(
+                "check the health of the disk server",
+                DiskPathCheckCache.INTERVAL,
+                cycle::refresh));
+  }
+
+  private boolean cycle() {
+    resources.refresh();
+    var _ = current();
+    tracker.announce();
+    return true;
+  }
+
+  /** Returns the current problems. */
+  public Health current() {
+    return new Health(name, tracker.update(this::find), List.of());
+  }
+
+  private List<HealthFinding> find() {
+    List<HealthFinding> found = new ArrayList<>();
+    path.fault()
+        .ifPresent(fault ->
+            found.add(
+                new HealthFinding(
+                        ProblemCode.MEMBER_AT_RISK,
+                        "",
+                        name,
+                        "The disk would not survive a restart: " + fault)
+                    .advice(
+                        "Keep this server running. On a node, mirrorctl status shows how to save the data.")));
+    resources.overdue().ifPresent(found::add);
+    DiskSpaceAndCertExpiryCheck.find(
+        List.of(
+            new DiskSpaceAndCertExpiryCheck.Source(
+                "", name, "this disk server", resources.latest())),
+        env.wallClock().instant(),
+        found::add);
+    return found;
+  }
+
+  /** Returns why the disk would not survive a restart, or empty if no reason is known. */
+  public Optional<String> pathFault() {
+    return path.fault();
+  }
+
+  /** Returns the report that this server sends to nodes. */
+  public String hostReport() {
+    return resources.latest().encode();
+  }
+
+  @Override
+  public void close() {
+    timers.forEach(timer -> timer.cancel(false));
+  }
+}

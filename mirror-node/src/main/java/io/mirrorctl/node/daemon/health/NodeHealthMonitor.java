@@ -1,0 +1,296 @@
+package io.mirrorctl.node.daemon.health;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.cluster.ClusterConfig;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
+import io.mirrorctl.node.cluster.OfflineNode;
+import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.arrays.ArrayAutoAssembler;
+import io.mirrorctl.node.daemon.arrays.NotRunningArray;
+import io.mirrorctl.node.daemon.arrays.OfflineArray;
+import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.targets.TargetRegistry;
+import java.io.IOException;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Future;
+import java.util.stream.Stream;
+
+/**
+ * The health model of a node. The model computes the one list of problems that appears in all
+ * status displays.
+ *
+ * <p>Each query reads the state of the arrays from memory, so the effect of a command is visible
+ * immediately. Checks that need a disk, a file system or ZooKeeper run in the background, in an
+ * {@link AsyncProbeResultCache}.
+ *
+ * <p>Threading: any thread.
+ */
+public final class NodeHealthMonitor implements AutoCloseable {
+  /** How long planned work, such as a reboot, may last before it raises an alarm. */
+  public static final Duration PLANNED_WORK_LIMIT = Duration.ofMinutes(15);
+
+  private static final Duration INTERVAL = Duration.ofSeconds(1);
+
+  /** How long a health query waits for a snapshot of in-memory state that another thread owns. */
+  private static final Duration SNAPSHOT_TIMEOUT = Duration.ofMillis(100);
+
+  private final String name;
+  private final RunningArrayRegistry arrays;
+  private final ArrayAutoAssembler scans;
+  private final Env env;
+  private final HealthProblemTracker tracker;
+  private final Map<RunningArray, ArrayHealthChecker> checks = new ConcurrentHashMap<>();
+  private final AsyncProbeResultCache<Optional<ClusterSnapshot>> cluster;
+  private final AsyncProbeResultCache<IscsiHealthCheck> targets;
+  private final AsyncProbeResultCache<HostResourceStatus> resources;
+  private final AsyncProbeResultCache<List<HealthFinding>> ensemble;
+  private final AsyncProbeResultCache<ClusterHealthExchange.Others> others;
+  private final AsyncProbeResultCache<List<HealthFinding>> attachments;
+  private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
+  private volatile Future<?> timer = CompletableFuture.completedFuture(null);
+
+  /** Creates the health model. The model must be created before the node assembles any array. */
+  public NodeHealthMonitor(
+      NodeConfig config,
+      Optional<ClusterMembership> membership,
+      RunningArrayRegistry arrays,
+      ArrayAutoAssembler scans,
+      IscsiFrontEnd iscsi,
+      EventFeed events,
+      Env env) {
+    this.name = config.name();
+    this.arrays = arrays;
+    this.scans = scans;
+    this.env = env;
+    this.tracker = new HealthProblemTracker(name, events::publish, env);
+    this.cluster =
+        new AsyncProbeResultCache<>(
+            "the cluster membership",
+            Optional.empty(),
+            Duration.ZERO,
+            () ->
+                membership.isPresent()
+                    ? Optional.of(
+                        ClusterHealthCheck.withDepartingPeers(
+                            membership.get().snapshot(), cluster()))
+                    : Optional.empty(),
+            env);
+    this.targets =
+        new AsyncProbeResultCache<>(
+            "the iSCSI targets",
+            IscsiHealthCheck.NONE,
+            Duration.ZERO,
+            () -> IscsiHealthCheck.of(iscsi),
+            env);
+    this.resources =
+        new AsyncProbeResultCache<>(
+            "free space and certificates",
+            HostResourceStatus.UNKNOWN,
+            HostResourceStatus.INTERVAL,
+            () -> HostResourceStatus.measure(config),
+            env);
+    this.attachments =
+        new AsyncProbeResultCache<>(
+            "the attachments", List.of(), Duration.ZERO, this::findInAttachments, env);
+    boolean hasSeveralServers =
+        config
+            .cluster()
+            .flatMap(ClusterConfig::servers)
+            .filter(options -> options.connectString().contains(","))
+            .isPresent();
+    Optional<ZooKeeperHealthCheck> servers =
+        membership
+            .filter(_ -> hasSeveralServers)
+            .map(member -> new ZooKeeperHealthCheck(member::probeZooKeeper, env));
+    this.ensemble =
+        new AsyncProbeResultCache<>(
+            "the ZooKeeper servers",
+            List.of(),
+            HostResourceStatus.INTERVAL,
+            () -> servers.isPresent() ? servers.get().find() : List.of(),
+            env);
+    Optional<ClusterHealthExchange> exchange = membership.map(ClusterHealthExchange::new);
+    this.others =
+        new AsyncProbeResultCache<>(
+            "the other nodes",
+            ClusterHealthExchange.Others.NONE,
+            Duration.ZERO,
+            () ->
+                exchange.isPresent()
+                    ? exchange.get().exchange(ownReport())
+                    : ClusterHealthExchange.Others.NONE,
+            env);
+    arrays.beforeUse(array -> array.mirror().listen(checkOf(array)::onEvent));
+  }
+
+  /** Starts to log problems and to share them with the other nodes. */
+  public void start() {
+    var cycle =
+        new AsyncProbeResultCache<Boolean>(
+            "the health of the node", true, Duration.ZERO, this::cycle, env);
+    cycle.refresh();
+    timer = env.repeat("check the health of the node", INTERVAL, cycle::refresh);
+  }
+
+  /** Sets the query for the problems of the host's attachments, which is run once a second. */
+  public void watchAttachments(Await.Task<List<Problem>> query) {
+    attachmentQuery = query;
+  }
+
+  private List<HealthFinding> findInAttachments() throws IOException {
+    return attachmentQuery.run().stream()
+        .map(problem ->
+            new HealthFinding(
+                    ProblemCode.of(problem).orElseThrow(),
+                    problem.array(),
+                    problem.subject(),
+                    problem.message())
+                .advice(problem.advice())
+                .age(env.wallClock().millis() - problem.since().toEpochMilli()))
+        .toList();
+  }
+
+  private boolean cycle() {
+    Stream.of(resources, ensemble, attachments, others).forEach(AsyncProbeResultCache::refresh);
+    var _ = current();
+    tracker.announce();
+    return true;
+  }
+
+  /** Returns the problems of the whole cluster, without waiting for a disk or for ZooKeeper. */
+  public Health current() {
+    try {
+      for (Future<?> snapshot : List.of(cluster.refresh(), targets.refresh())) {
+        boolean _ = Await.ends(snapshot, SNAPSHOT_TIMEOUT);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+    ClusterHealthExchange.Others known = others.latest();
+    return new Health(
+        name,
+        known.mergeWith(ownReport()),
+        clusterCheck().map(check -> check.staleness(known.reports().keySet())).orElse(List.of()));
+  }
+
+  /** Returns the nodes that are not members of the cluster, as far as is known. */
+  public List<OfflineNode> awayNodes() {
+    return others.latest().away();
+  }
+
+  /** Returns the latest snapshot of this node's cluster membership. */
+  public Optional<ClusterSnapshot> cluster() {
+    return cluster.latest();
+  }
+
+  /** Returns the latest snapshot of the paths to the targets that several nodes serve. */
+  public List<TargetRegistry.HeadPath> iscsiPaths() {
+    return targets.latest().paths();
+  }
+
+  /**
+   * Returns the outage state of an array that is still listed as running but cannot serve clients.
+   * The node normally takes an unusable array offline within moments, but takes longer if a disk
+   * hangs.
+   */
+  public Optional<String> outage(RunningArray array, Health health) {
+    Instant settled = env.wallClock().instant().minusMillis(ArrayHealthChecker.STALL_MILLIS);
+    for (Problem problem : health.local().problems()) {
+      boolean affected = problem.array().equals(array.name());
+      boolean lasting = problem.since().isBefore(settled);
+      if (affected && ProblemCode.ARRAY_OVERRULED.matches(problem)) {
+        return Optional.of("failed");
+      } else if (lasting
+          && array.shared().isPresent()
+          && ProblemCode.NODE_HALTED.matches(problem)) {
+        return Optional.of(NotRunningArray.Cause.HALTED.state());
+      } else if (lasting && affected && ProblemCode.PATH_LOST.matches(problem)) {
+        return Optional.of(NotRunningArray.Cause.PATH_LOST.state());
+      }
+    }
+    return Optional.empty();
+  }
+
+  private ClusterHealthExchange.NodeReport ownReport() {
+    return new ClusterHealthExchange.NodeReport(sharedArrays(), tracker.update(this::find));
+  }
+
+  private List<String> sharedArrays() {
+    return arrays.all().stream()
+        .filter(array -> array.shared().isPresent())
+        .map(RunningArray::name)
+        .toList();
+  }
+
+  private Optional<ClusterHealthCheck> clusterCheck() {
+    boolean shares =
+        !sharedArrays().isEmpty() || arrays.away().stream().anyMatch(OfflineArray::shared);
+    return cluster.latest().map(look -> new ClusterHealthCheck(name, look, awayNodes(), shares));
+  }
+
+  private ArrayHealthChecker checkOf(RunningArray array) {
+    return checks.computeIfAbsent(
+        array,
+        _ -> new ArrayHealthChecker(array, new MemberDiskHealthCheck(array, arrays::disk, env)));
+  }
+
+  private List<HealthFinding> find() {
+    List<HealthFinding> found = new ArrayList<>(ensemble.latest());
+    found.addAll(attachments.latest());
+    Optional<ClusterHealthCheck> membership = clusterCheck();
+    membership.ifPresent(check -> check.find(env.wallClock().millis(), found::add));
+    boolean halted = membership.flatMap(check -> check.cluster().out()).isPresent();
+    List<DiskSpaceAndCertExpiryCheck.Source> hosts = new ArrayList<>();
+    hosts.add(new DiskSpaceAndCertExpiryCheck.Source("", name, "node " + name, resources.latest()));
+    checks.keySet().removeIf(RunningArray::isOver);
+    for (RunningArray array : arrays.all()) {
+      if (!halted || array.shared().isEmpty()) {
+        ArrayHealthChecker check = checkOf(array);
+        check.find(membership.flatMap(ClusterHealthCheck::delay), found::add);
+        check.members().resources().forEach(hosts::add);
+      }
+    }
+    scans.absent().stream()
+        .filter(array -> !halted || array.cause() != NotRunningArray.Cause.HALTED)
+        .map(this::absent)
+        .forEach(found::add);
+    if (!halted) {
+      targets.latest().find(name, awayNodes(), found::add);
+    }
+    DiskSpaceAndCertExpiryCheck.find(hosts, env.wallClock().instant(), found::add);
+    Stream.of(cluster, targets, resources, attachments)
+        .forEach(probe -> probe.overdue().ifPresent(found::add));
+    return found;
+  }
+
+  private HealthFinding absent(NotRunningArray array) {
+    return new HealthFinding(
+            array.cause() == NotRunningArray.Cause.PATH_LOST
+                ? ProblemCode.PATH_LOST
+                : ProblemCode.ARRAY_WAITING,
+            array.array(),
+            array.array(),
+            "%s is not running on node %s: %s".formatted(array.array(), name, array.reason()))
+        .age(array.millis().orElse(0));
+  }
+
+  @Override
+  public void close() {
+    timer.cancel(false);
+  }
+}

@@ -1,0 +1,51 @@
+package io.mirrorctl.node.daemon.iscsi;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.EventKind;
+import io.mirrorctl.node.daemon.NodeEvent;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.targets.TargetConfigApplier;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.Set;
+
+/**
+ * A utility that creates the targets from the node's configuration. If an array is not in use yet,
+ * it becomes a LUN once it is assembled.
+ */
+final class ConfiguredTargetCreator {
+  private static final System.Logger LOG =
+      System.getLogger(ConfiguredTargetCreator.class.getName());
+
+  private ConfiguredTargetCreator() {}
+
+  /** Creates the targets, and returns a handle that stops the wait for missing arrays. */
+  static Closeable create(TargetConfigApplier wanted, EventFeed events, Env env)
+      throws IOException {
+    Set<String> missing = wanted.applyOnce();
+    if (missing.isEmpty()) {
+      return () -> {};
+    }
+    LOG.log(
+        Level.WARNING,
+        "these arrays will be mapped as LUNs once they are running: {0}",
+        String.join(", ", missing));
+    Closeable luns = events.listen(event -> arrived(event, missing, wanted), env.io());
+    for (String array : missing) {
+      // The array may have been assembled before the listener was registered.
+      wanted.arrived(array);
+    }
+    return luns;
+  }
+
+  private static void arrived(NodeEvent event, Set<String> missing, TargetConfigApplier wanted) {
+    if (EventKind.ARRAY_ASSEMBLED.matches(event) && missing.contains(event.array())) {
+      try {
+        wanted.arrived(event.array());
+      } catch (IOException e) {
+        LOG.log(Level.ERROR, "{0} cannot be mapped as a LUN: {1}", event.array(), e.getMessage());
+      }
+    }
+  }
+}

@@ -1,0 +1,223 @@
+package io.mirrorctl.node.targets;
+
+import static io.mirrorctl.node.targets.TargetOperations.refused;
+
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.scsi.state.LunRecord;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.function.Supplier;
+
+/** The {@code target map} operation, which makes one array a LUN of a target. */
+final class MapLunOperation {
+  private static final System.Logger LOG = System.getLogger(MapLunOperation.class.getName());
+
+  private final ServedTargets served;
+  private final TargetStore store;
+  private final LunArrayProvider arrays;
+  private final ServedTarget target;
+  private final TargetRecord record;
+  private final TargetChangeRequest.Map wanted;
+  private final LunArrayProvider.ArrayProperties array;
+
+  /**
+   * Prepares the operation.
+   *
+   * @param array an array that is running and is not a LUN yet
+   */
+  MapLunOperation(
+      ServedTargets served,
+      ServedTarget target,
+      TargetChangeRequest.Map wanted,
+      LunArrayProvider.ArrayProperties array) {
+    this.served = served;
+    this.store = served.store();
+    this.arrays = served.source().arrays();
+    this.target = target;
+    this.record = target.record();
+    this.wanted = wanted;
+    this.array = array;
+  }
+
+  /**
+   * Maps the array and returns the message for the operator.
+   *
+   * @param connected supplies the initiators that may have a LUN of the target open; called after
+   *     the disks have been read, which may be slow
+   * @param beforeOthersKnow runs after the logical unit has been created, before the change is
+   *     persisted
+   */
+  String make(Supplier<List<String>> connected, ServedTargets.PersistAction beforeOthersKnow)
+      throws IOException {
+    UUID uuid = array.uuid();
+    ReleasedLunNumbers numbers = store.numbers(record.name());
+    var origin = new LunLabelImporter(served.source(), wanted, uuid);
+    LunRecord first = origin.firstRecord();
+    int number = number(numbers, origin, connected.get());
+    TargetRecord.Lun lun = createLun(number, origin.blocks());
+    TargetRecord now = record.with(lun);
+    if (!lun.sharedWithNbd()) {
+      arrays.claim(uuid);
+    }
+    boolean labelled = false;
+    boolean done = false;
+    try {
+      if (!lun.sharedWithNbd()) {
+        arrays.claimEverywhere(uuid);
+      }
+      // Remove any LUN record of an earlier mapping. Save the new record before a target refers to
+      // the array, because a mapped LUN without a record is treated as lost.
+      store.removeLun(uuid);
+      store.lun(uuid).save(first);
+      labelled = true;
+      writeLabel(LunLabel.of(arrays.cards().owner(), record.name(), lun, first));
+      // Give the array the LUN's size before any initiator sees the LUN. The size change is undone
+      // if a later step fails.
+      arrays.keepAtomicWrites(uuid, lun.atomic(), wanted.force());
+      var _ =
+          served.replace(
+              target,
+              now,
+              () -> {
+                beforeOthersKnow.keep();
+                store.put(now);
+              });
+      done = true;
+    } finally {
+      if (!done) {
+        arrays.release(uuid);
+        if (labelled) {
+          origin.restore();
+        }
+      }
+    }
+    Optional<String> warning = origin.blockSizeWarning(lun.blockSize());
+    warning.ifPresent(text -> LOG.log(Level.WARNING, "{0}: {1}", wanted.array(), text));
+    return "%s is LUN %d of %s%s"
+        .formatted(wanted.array(), number, wanted.target(), warning.map("; "::concat).orElse(""));
+  }
+
+  /** Writes the LUN label to the array's disks. */
+  private void writeLabel(LunLabel card) throws IOException {
+    Optional<LunLabelStore.LabelStorage> place = arrays.cards().of(array.uuid());
+    if (place.isPresent()) {
+      LunLabelUpdater.replace(place.get(), store, array.uuid(), Optional.of(card));
+    }
+  }
+
+  /** Returns a free LUN number that no host can still associate with another array. */
+  private int number(ReleasedLunNumbers numbers, LunLabelImporter origin, List<String> connected)
+      throws CommandException {
+    int number;
+    if (wanted.lun().isPresent()) {
+      number = wanted.lun().getAsInt();
+    } else if (origin.number().isPresent()) {
+      number = requireFormerNumberFree(origin.number().getAsInt());
+    } else {
+      number =
+          numbers.choose(array.uuid(), record.numbers(), connected).orElseThrow(this::noNumber);
+    }
+    if (record.lun(number).isPresent()) {
+      throw refused(
+          "LUN %d of %s is %s; omit --lun to use a free number"
+              .formatted(number, record.name(), record.lun(number).get().array()));
+    }
+    Set<String> users = numbers.users(number, array.uuid(), connected);
+    if (!users.isEmpty()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          ("LUN %d of %s previously belonged to another array, and %s may still have"
+                  + " that LUN open, so writes meant for the other array could reach this one;"
+                  + " omit --lun, or log out of the target on that host first")
+              .formatted(number, record.name(), String.join(", ", users)));
+    }
+    return number;
+  }
+
+  /**
+   * Returns the array's former LUN number, which hosts still associate with the array. Throws if
+   * another array now has that number, because the operator must resolve the conflict.
+   */
+  private int requireFormerNumberFree(int number) throws CommandException {
+    if (record.lun(number).isPresent()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          ("%s was LUN %d of %s, but that number now belongs to %s, and hosts may still"
+                  + " expect %s at that number; unmap the other array first, or choose a number"
+                  + " with --lun")
+              .formatted(
+                  wanted.array(),
+                  number,
+                  record.name(),
+                  record.lun(number).get().array(),
+                  wanted.array()));
+    }
+    return number;
+  }
+
+  private CommandException noNumber() {
+    return refused(
+        record.luns().size() > TargetRecord.HIGHEST_LUN
+            ? "%s has %d LUNs, which is the maximum; create another target"
+                .formatted(record.name(), record.luns().size())
+            : ("each free number of %s belonged to an array that a connected initiator may"
+                    + " still have open; log out there, or create another target")
+                .formatted(record.name()));
+  }
+
+  private TargetRecord.Lun createLun(int number, Optional<LunLabel.Blocks> recorded)
+      throws CommandException {
+    String name = wanted.array();
+    if (record.needsWriteOrdering() && !array.coherent()) {
+      throw refused(
+          ("%s does not order the writes of several nodes, so the heads of %s could"
+                  + " cause mismatches between its disks; stop it on all nodes, and assemble it"
+                  + " with --coherent")
+              .formatted(name, record.name()));
+    }
+    if (array.readOnly() && !wanted.readOnly()) {
+      throw refused(
+          "%s was assembled with --readonly, so initiators could not write to it; add --read-only"
+              .formatted(name));
+    }
+    int least = array.blockBytes() > 512 ? 4096 : 512;
+    int block = wanted.blockSize().orElse(recorded.map(LunLabel.Blocks::logical).orElse(least));
+    if (block < least && recorded.filter(before -> before.logical() == block).isPresent()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s was a LUN with %d-byte blocks, but the array now has %d-byte sectors; restore its sector size, or give --block-size %d if hosts no longer need its partitions and file systems"
+              .formatted(name, block, array.blockBytes(), least));
+    }
+    if (block < least) {
+      throw refused(
+          "%s has blocks of %d bytes, and a LUN cannot have smaller ones; omit --block-size"
+              .formatted(name, array.blockBytes()));
+    }
+    boolean thin = wanted.thin().orElse(array.givesBack());
+    if (thin && !array.givesBack()) {
+      throw refused(
+          "the disks of %s do not support discard, so the LUN cannot be thin; use --thick"
+              .formatted(name));
+    }
+    return new TargetRecord.Lun(
+        number,
+        name,
+        MdUuid.format(array.uuid()),
+        thin,
+        wanted.removable(),
+        wanted.readOnly(),
+        block,
+        recorded
+            .filter(before -> before.logical() == block)
+            .map(LunLabel.Blocks::physical)
+            .orElse(Math.max(block, array.physicalBlockBytes())),
+        wanted.sharedWithNbd(),
+        wanted.atomic());
+  }
+}

@@ -1,0 +1,276 @@
+package io.mirrorctl.ha;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.BackgroundTasks;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.lock.JoinOutcome;
+import io.mirrorctl.dlm.lock.LeaveOutcome;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.lock.LockspaceListener;
+import io.mirrorctl.dlm.lock.LockspaceSettings;
+import io.mirrorctl.dlm.lock.SlotOccupancyReader;
+import io.mirrorctl.dlm.lock.SlotState;
+import io.mirrorctl.dlm.lock.Standing;
+import io.mirrorctl.dlm.member.Membership;
+import io.mirrorctl.dlm.record.ClusterTextRecordStore;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.Map;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CopyOnWriteArraySet;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * This node's membership in the cluster's group of iSCSI heads, for one incarnation of the node.
+ * The {@linkplain ClusterLunAdmissionGate gates} of all LUNs on the node keep their shared state in
+ * this object.
+ *
+ * <p>Threading: may be called from any thread except the node's event loop, because the methods
+ * wait for that loop.
+ */
+public final class IscsiHeadGroupMembership implements Closeable {
+  private static final System.Logger LOG =
+      System.getLogger(IscsiHeadGroupMembership.class.getName());
+
+  private static final String LOCKSPACE = "heads";
+  private static final int MAX_HEADS = 64;
+
+  private static final long GATE_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(5);
+  private static final long RECENT = TimeUnit.SECONDS.toNanos(30);
+
+  private final Lockspace.Node node;
+  private final Membership membership;
+  private final Lockspace lockspace;
+  private final ClusterTextRecordStore luns;
+  private final Set<Runnable> onViewChange = new CopyOnWriteArraySet<>();
+
+  /** The action that restores the LUN record of each array if the record is missing. */
+  private final Map<UUID, Restorer> onLoss = new ConcurrentHashMap<>();
+
+  /** The ticker time of the last timeout on a LUN's gate, or 0 if no wait has timed out. */
+  private volatile long lastTimeout;
+
+  private IscsiHeadGroupMembership(
+      Lockspace.Node node, Membership membership, Lockspace lockspace) {
+    this.node = node;
+    this.membership = membership;
+    this.lockspace = lockspace;
+    this.luns = new ClusterTextRecordStore(node, "luns");
+  }
+
+  /**
+   * Joins the group of heads.
+   *
+   * @param node the current incarnation of this node
+   * @param parameters the settings that must be the same on all heads, by name
+   * @throws IOException if this node is out of the cluster, or if a setting differs from the other
+   *     heads' setting; for a differing setting, the message names both values
+   */
+  public static IscsiHeadGroupMembership join(
+      Lockspace.Node node, Membership membership, Map<String, String> parameters)
+      throws IOException {
+    String what = "joining the nodes that serve iSCSI";
+    JoinOutcome outcome =
+        Await.done(
+            Lockspace.join(
+                node,
+                LOCKSPACE,
+                new LockspaceSettings(MAX_HEADS, parameters),
+                new LockspaceListener() {}),
+            what);
+    switch (outcome) {
+      case JoinOutcome.Joined(Lockspace lockspace) -> {
+        lockspace.removeUnused();
+        var gates = new IscsiHeadGroupMembership(node, membership, lockspace);
+        membership.onViewChange(gates::viewChanged);
+        gates.viewChanged();
+        var _ = Await.done(gates.luns.watch(gates::lunsChanged), "watching the LUNs");
+        return gates;
+      }
+      case JoinOutcome.Mismatch(String parameter, String ours, String theirs) ->
+          throw new IOException(
+              ("%s: %s is \"%s\" on this node and \"%s\" on the others; use the same"
+                      + " value on all nodes")
+                  .formatted(what, parameter, ours, theirs));
+      case JoinOutcome.Full(int members, int _) ->
+          throw new IOException(
+              "%s: the group of iSCSI heads is full; it has %d nodes".formatted(what, members));
+      case JoinOutcome.Halted(String reason) -> throw new IOException(what + ": " + reason);
+    }
+  }
+
+  private void viewChanged() {
+    lockspace.nodesGone();
+    onViewChange.forEach(Runnable::run);
+  }
+
+  private void lunsChanged() {
+    BackgroundTasks.onSuccess(
+        luns.names(),
+        names ->
+            onLoss.forEach((array, restorer) -> {
+              if (!names.contains(array.toString())) {
+                env().ioWhenPossible(() -> restore(array, restorer));
+              }
+            }));
+  }
+
+  /**
+   * Returns whether this head's lease is valid according to its own clocks. As long as the lease is
+   * valid, no other head can proceed without this head. The head checks the lease before each
+   * response to an initiator, because without a lease the response may be based on an outdated LUN
+   * record.
+   */
+  public boolean hasLease() {
+    return node.standing().hasLease();
+  }
+
+  /**
+   * Returns the incarnation number that identifies this head in its {@link
+   * io.mirrorctl.scsi.state.NexusSession sessions}.
+   */
+  public long incarnation() {
+    return node.standing().incarnation();
+  }
+
+  /**
+   * Returns the lockspace of the heads, in which the heads can create additional locks. A node
+   * joins this lockspace once per incarnation.
+   */
+  public Lockspace lockspace() {
+    return lockspace;
+  }
+
+  /** Returns whether a node is one of the heads, even if it is not serving yet. */
+  public boolean isMember(int number) {
+    return lockspace.view().slots().stream()
+        .anyMatch(slot ->
+            slot instanceof SlotState.Member(int one, long incarnation)
+                && one == number
+                && !node.standing().isGone(incarnation));
+  }
+
+  /** Leaves the group of heads. The caller must first close the gates of all LUNs. */
+  @Override
+  public void close() throws IOException {
+    if (node.standing().end().isEmpty()) {
+      LeaveOutcome _ =
+          Await.done(
+              lockspace.leave(Lockspace.Leaving.CLEAN), "leaving the nodes that serve iSCSI");
+    }
+  }
+
+  // Methods for the gates
+
+  Env env() {
+    return node.env();
+  }
+
+  Membership membership() {
+    return membership;
+  }
+
+  /** Returns the records of all LUNs. */
+  ClusterTextRecordStore luns() {
+    return luns;
+  }
+
+  Standing standing() {
+    return node.standing();
+  }
+
+  /**
+   * Returns how long, in nanoseconds, a head waits for a LUN's gate before it continues without the
+   * gate. If one dead head holds the gates of several LUNs, this head waits for the full timeout
+   * only once.
+   */
+  long gateTimeoutNanos() {
+    long vain = lastTimeout;
+    return vain != 0 && env().ticker().read() - vain < RECENT
+        ? GATE_TIMEOUT_NANOS / 50
+        : GATE_TIMEOUT_NANOS;
+  }
+
+  /** Records that a wait for a LUN's gate has timed out. */
+  void recordTimeout() {
+    lastTimeout = env().ticker().read();
+  }
+
+  /**
+   * Runs a task on the event loop whenever nodes have joined or left, until {@link #forget} is
+   * called.
+   */
+  void onViewChange(Runnable task) {
+    onViewChange.add(task);
+  }
+
+  void forget(Runnable task) {
+    onViewChange.remove(task);
+  }
+
+  /** An action that rewrites the record of a LUN if the cluster has lost it. */
+  @FunctionalInterface
+  public interface Restorer {
+    /** Rewrites the record if it is missing, and returns whether it did so. */
+    boolean restore() throws IOException;
+  }
+
+  /**
+   * Registers a restorer for the record of a LUN. Until the restorer is unregistered, it is called
+   * whenever the record may have been lost.
+   */
+  public void onLoss(UUID array, Restorer restorer) {
+    onLoss.put(array, restorer);
+  }
+
+  /** Unregisters only the given restorer. A newer restorer for the same LUN remains registered. */
+  public void forget(UUID array, Restorer restorer) {
+    boolean _ = onLoss.remove(array, restorer);
+  }
+
+  void restore(UUID array, Restorer restorer) {
+    try {
+      if (restorer.restore()) {
+        LOG.log(
+            Level.WARNING, "the LUN record of array {0} was deleted and has been restored", array);
+      }
+    } catch (IOException e) {
+      // This node is out of the cluster.
+      LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage());
+    }
+  }
+
+  /**
+   * Returns whether the array is safe from late I/O by dead nodes. The array is safe once the slots
+   * of the dead nodes have been taken over.
+   */
+  boolean isSettled(UUID array) throws IOException {
+    return Await.done(
+            SlotOccupancyReader.slots(node.store(), "md-" + array),
+            "listing the nodes that use array " + array)
+        .stream()
+        .noneMatch(this::belongsToDeadNode);
+  }
+
+  private boolean belongsToDeadNode(SlotState slot) {
+    return switch (slot) {
+      case SlotState.Free _ -> false;
+      case SlotState.NeedsTakeover _ -> true;
+      case SlotState.Member(int _, long incarnation) ->
+          node.standing().isGone(incarnation) || isDeadHead(incarnation);
+    };
+  }
+
+  /**
+   * Returns whether the incarnation belongs to a dead head. This method consults the heads'
+   * lockspace, which may be more up to date than this node's view of the cluster.
+   */
+  private boolean isDeadHead(long incarnation) {
+    return lockspace.view().slots().stream()
+        .anyMatch(slot ->
+            slot instanceof SlotState.NeedsTakeover dead && dead.incarnation() == incarnation);
+  }
+}

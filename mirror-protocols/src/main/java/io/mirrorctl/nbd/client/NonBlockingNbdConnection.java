@@ -1,0 +1,237 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.DiskClientIdentity;
+import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.NbdProtocolConstants;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.SessionId;
+import io.mirrorctl.net.ProtocolViolation;
+import java.io.Closeable;
+import java.io.EOFException;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.channels.SocketChannel;
+import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.Queue;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A connection to an attached array. The owner drives the connection from an event loop. Unlike
+ * {@link NbdDevice}, this class has no thread and never reconnects. After a method has thrown an
+ * exception, the owner may only close the connection.
+ *
+ * <p>Threading: one thread at a time.
+ */
+public final class NonBlockingNbdConnection implements Closeable {
+  private static final int RECEIVE_BYTES = 256 << 10;
+
+  /**
+   * The number of bytes to read from the socket after a large payload. The next payload is probably
+   * large too, and a short read lets most of that payload bypass the receive buffer.
+   */
+  private static final int SHORT_READ_BYTES = 8 << 10;
+
+  private static final int LARGE_PAYLOAD_BYTES = 128 << 10;
+
+  /** Receives the result of a request. */
+  public interface Completion {
+    /** Reports the error that the server returned, or null on success. */
+    void completed(@Nullable DeviceException error);
+  }
+
+  private record Pending(NbdRequest request, Completion completion, long startNanos) {}
+
+  private final ClientSocket socket;
+  private final NegotiatedExport export;
+  private final Env env;
+  private final HostLivenessMonitor host;
+  private final ReplyReader replies;
+  private final RequestBatchWriter stream = new RequestBatchWriter();
+  private final ByteBuffer received = ByteBuffer.allocateDirect(RECEIVE_BYTES);
+  private final Queue<RequestBatchWriter.Outgoing> unsent = new ArrayDeque<>();
+  private final LinkedHashMap<Long, Pending> pending = new LinkedHashMap<>();
+  private long lastCookie;
+  private long heardNanos;
+  private boolean largePayloads;
+
+  private NonBlockingNbdConnection(ClientSocket socket, NegotiatedExport export, Env env) {
+    this.socket = socket;
+    this.export = export;
+    this.env = env;
+    this.host = new HostLivenessMonitor(socket);
+    this.replies = new ReplyReader(export, new PendingRequests());
+    this.heardNanos = env.ticker().read();
+  }
+
+  /** Connects a client that has attached the array before; see {@link NbdDevice#attach}. */
+  public static NonBlockingNbdConnection reattach(
+      NbdUri uri, NbdClientConfig config, ExclusiveClientAttachLock.Client client, Env env)
+      throws IOException {
+    Deadline deadline = Deadline.in(config.connectTimeout(), env.ticker());
+    // The monotonic clock orders the sessions of all processes that act for this client.
+    var session = new SessionId(client.id(), env.ticker().read());
+    var self = new DiskClientIdentity.Attached(client.id(), true, client.name());
+    ClientSocket socket = null;
+    try {
+      socket = ClientSocket.connect(uri.address(), deadline);
+      NegotiatedExport export =
+          new ClientHandshake(socket, uri, config.tls(), deadline)
+              .negotiate(self, session, Map.of());
+      export.checkUsable(false);
+      return new NonBlockingNbdConnection(socket, export, env);
+    } catch (IOException e) {
+      if (socket != null) {
+        socket.abort();
+      }
+      throw NbdExportInfoQuery.connectFailure(uri, e);
+    }
+  }
+
+  public long sizeBytes() {
+    return export.usableBytes();
+  }
+
+  public BlockSizes blockSizes() {
+    return export.blockSizes();
+  }
+
+  public String description() {
+    return export.description();
+  }
+
+  /** Returns the socket, which the owner may poll but must not read or write. */
+  public SocketChannel channel() {
+    return socket.channel();
+  }
+
+  public void read(long offset, ByteBuffer into, Completion completion) {
+    queue(NbdRequest.read(offset, into), completion);
+  }
+
+  public void write(long offset, ByteBuffer from, Completion completion) {
+    queue(NbdRequest.write(offset, from, false, export), completion);
+  }
+
+  public void writeZeroes(long offset, int length, boolean keepAllocated, Completion completion) {
+    int flags = keepAllocated ? NbdProtocolConstants.CMD_FLAG_NO_HOLE : 0;
+    queue(NbdRequest.writeZeroes(offset, length, flags, false, export), completion);
+  }
+
+  public void flush(Completion completion) {
+    queue(NbdRequest.flush(), completion);
+  }
+
+  private void queue(NbdRequest request, Completion completion) {
+    pending.put(++lastCookie, new Pending(request, completion, env.ticker().read()));
+    unsent.add(new RequestBatchWriter.Outgoing(request, lastCookie));
+  }
+
+  /** Sends the queued requests as one batch. Returns false if the socket has become full. */
+  public boolean send() throws IOException {
+    return stream.send(socket, this::nextUnsent, Integer.MAX_VALUE)
+        == RequestBatchWriter.Result.ALL_SENT;
+  }
+
+  private RequestBatchWriter.@Nullable Outgoing nextUnsent() {
+    RequestBatchWriter.Outgoing next = unsent.poll();
+    if (next != null) {
+      stream.announce(next.request());
+      next.request().aboutToBeSent(0);
+    }
+    return next;
+  }
+
+  /** Reads the replies that have arrived and calls their completions. */
+  public void receive() throws IOException {
+    boolean more = true;
+    while (more) {
+      ByteBuffer direct = replies.directSink();
+      ByteBuffer into =
+          direct != null
+              ? direct
+              : received.limit(largePayloads ? SHORT_READ_BYTES : RECEIVE_BYTES);
+      int bytes = socket.read(into);
+      if (bytes < 0) {
+        throw new EOFException("the server closed the connection");
+      }
+      if (bytes == 0) {
+        return;
+      }
+      heardNanos = env.ticker().read();
+      more = socket.mayHaveBufferedInput() || (direct == null && !into.hasRemaining());
+      if (direct != null) {
+        replies.filled();
+      } else {
+        replies.consume(received.flip());
+        received.compact();
+      }
+    }
+  }
+
+  /**
+   * Checks the server's responsiveness. The owner calls this several times per second.
+   *
+   * @throws DeviceException of kind TIMEOUT if a request is overdue, or GONE if the host is down
+   */
+  public void checkTimeout(Duration timeout) throws DeviceException {
+    long now = env.ticker().read();
+    long waiting = pending.isEmpty() ? 0 : now - pending.firstEntry().getValue().startNanos;
+    if (host.isUnreachable(Math.min(waiting, now - heardNanos))) {
+      throw new DeviceException(IoFailure.GONE, "the server's host does not respond");
+    }
+    if (waiting > timeout.toNanos()) {
+      throw new DeviceException(
+          IoFailure.TIMEOUT,
+          "the server has not answered a request for %d ms".formatted(timeout.toMillis()));
+    }
+  }
+
+  /** Blocks until all queued requests have completed. */
+  public void drain(Duration timeout) throws IOException {
+    while (!pending.isEmpty()) {
+      boolean _ = send();
+      int _ = socket.await(100);
+      receive();
+      checkTimeout(timeout);
+    }
+  }
+
+  /** Notifies the node that other hosts may attach the array, and closes the connection. */
+  public void detach() {
+    try (socket) {
+      stream.disconnect(socket, NbdProtocolConstants.DETACH_COOKIE);
+    } catch (IOException e) {
+      // The node releases the array after a timeout instead.
+    }
+  }
+
+  /** Resets the connection. The completions of pending requests are never called. */
+  @Override
+  public void close() {
+    socket.abort();
+  }
+
+  private final class PendingRequests implements ReplyReader.Requests {
+    @Override
+    public NbdRequest waiting(long cookie) throws ProtocolViolation {
+      Pending found = pending.get(cookie);
+      if (found == null || !found.request.maybeSent() || found.request == stream.sending()) {
+        throw new ProtocolViolation("received a reply to a request that has not been sent");
+      }
+      return found.request;
+    }
+
+    @Override
+    public void answered(long cookie, NbdRequest request) {
+      largePayloads = request.length >= LARGE_PAYLOAD_BYTES;
+      pending.remove(cookie).completion.completed(request.serverError());
+    }
+  }
+}

@@ -1,0 +1,61 @@
+package io.mirrorctl.scsi;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.SharedRanges;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A command that this head forwards to another head, because the other head holds the locks on the
+ * command's block ranges. A command that is forwarded for this reason is called a visit. If the
+ * other head does not complete the command, this head executes the command itself. The range locks
+ * ensure that any unfinished work on the other head is ordered before the local execution.
+ */
+final class CommandForwardedToRangeOwner extends ForwardedScsiCommand {
+  private final ScsiTask task;
+  private final SharedRanges ranges;
+
+  /**
+   * Creates a task that forwards a command to the head that holds the range locks.
+   *
+   * @param ranges the device's shared block ranges at the time when the command is forwarded
+   */
+  CommandForwardedToRangeOwner(ScsiTask task, SharedRanges ranges) {
+    super(task);
+    this.task = task;
+    this.ranges = ranges;
+  }
+
+  @Override
+  public boolean isVisit() {
+    return true;
+  }
+
+  @Override
+  public void takeNext() {
+    ranges.takeNext(task.offset(), task.bytes());
+  }
+
+  /**
+   * Ignores the capacity that the other head reports, because this head already knows the unit's
+   * capacity.
+   */
+  @Override
+  public void onCapacityReported(long blocks) {}
+
+  /**
+   * Ends the command. This head must record a completed write as unflushed, because the initiator
+   * sends its flushes to this head.
+   */
+  @Override
+  public void ended(@Nullable ScsiResult result) {
+    boolean needsFlush = result != null && modifies() && !ReadWriteCommands.isDurable(task);
+    super.ended(needsFlush && !ranges.adoptWrite() ? null : result);
+  }
+
+  @Override
+  public void failed(DeviceException cause) {
+    task.ended(Transfer.Outcome.UNFINISHED);
+  }
+}

@@ -1,0 +1,338 @@
+package io.mirrorctl.scsi;
+
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.Cdb;
+import io.mirrorctl.scsi.protocol.CdbLayout;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatusException;
+import io.mirrorctl.scsi.protocol.Sense;
+import java.io.IOException;
+import java.util.HexFormat;
+import java.util.function.Predicate;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * An entry in the table of SCSI commands. The entry describes everything that the target must know
+ * about a command before running the command. An entry does not change once the table has been
+ * built.
+ */
+final class ScsiCommandDefinition {
+  private static final int MAX_CDB_BYTES = 16;
+  private static final int ACTION = 0x1f;
+
+  private final String name;
+  private final Cdb usage;
+  private final int length;
+  private final int action;
+
+  /**
+   * The mask of the unsupported bits in the first eight CDB bytes. The {@code unusedTail} field is
+   * the mask for CDB bytes 8 to 15.
+   */
+  private final long unusedHead;
+
+  private final long unusedTail;
+
+  private final CommandAccessType access;
+  private final Handler handler;
+  private Predicate<LogicalUnit> units = unit -> true;
+  private AccessState worst;
+  private CdbLayout span = CdbLayout.NONE;
+  private Amount takes = Amount.NONE;
+  private Amount gives = Amount.NONE;
+  private boolean once;
+  private boolean atMaster;
+  private @Nullable Starter starter;
+  private boolean lists;
+
+  /** A function that reads a command's CDB and computes how many bytes the command transfers. */
+  @FunctionalInterface
+  interface Amount {
+    Amount NONE = task -> 0;
+
+    /**
+     * The size of all blocks that the CDB specifies. The size has no upper limit; see {@link
+     * OversizedCommandSplitter}.
+     */
+    Amount BLOCKS = ScsiTask::bytes;
+
+    /**
+     * Returns a strict version of the given transfer length. With a strict length, the initiator
+     * must not offer more data than the command needs.
+     */
+    static Amount exactly(Amount amount) {
+      return new Amount() {
+        @Override
+        public long of(ScsiTask task) throws CheckCondition {
+          return amount.of(task);
+        }
+
+        @Override
+        public boolean isExact() {
+          return true;
+        }
+      };
+    }
+
+    default boolean isExact() {
+      return false;
+    }
+
+    /**
+     * Returns the number of bytes. Called before any data is fetched.
+     *
+     * @throws CheckCondition if the CDB is invalid in a way that the command table cannot detect
+     */
+    long of(ScsiTask task) throws CheckCondition;
+  }
+
+  private ScsiCommandDefinition(
+      String name, byte[] usage, int action, CommandAccessType access, Handler handler) {
+    this.name = name;
+    this.usage = new Cdb(usage);
+    this.length = usage.length;
+    this.action = action;
+    byte[] unused = new byte[MAX_CDB_BYTES];
+    for (int i = 1; i < length; i++) {
+      unused[i] = (byte) ~(i == 1 && action >= 0 ? usage[i] | ACTION : usage[i]);
+    }
+    this.unusedHead = new Cdb(unused).u64(0);
+    this.unusedTail = new Cdb(unused).u64(8);
+    this.access = access;
+    this.worst = access.lastAllowedState();
+    this.handler = handler;
+  }
+
+  /**
+   * Creates an entry for a command that receives no data from the initiator.
+   *
+   * @param usage the hexadecimal mask of the supported bits in each CDB byte. A CDB is rejected if
+   *     any other bit is set. The first byte of the mask is the opcode. If a {@code /} precedes the
+   *     second byte, the lower five bits of that byte are the service action
+   */
+  static ScsiCommandDefinition of(
+      String name, String usage, CommandAccessType access, Handler handler) {
+    byte[] bits = HexFormat.of().parseHex(usage.replaceAll("[ /]", ""));
+    int action = usage.startsWith("/", 2) ? bits[1] & ACTION : -1;
+    return new ScsiCommandDefinition(name, bits, action, access, handler);
+  }
+
+  /** Restricts the command to units whose properties match the predicate. */
+  ScsiCommandDefinition where(Predicate<LogicalUnitProperties> some) {
+    units = unit -> some.test(unit.shape());
+    return this;
+  }
+
+  /** Restricts the command to units that are served by several nodes (heads). */
+  ScsiCommandDefinition multiHeadOnly() {
+    units = LogicalUnit::hasHeads;
+    return this;
+  }
+
+  /**
+   * Declares the most restrictive ALUA access state in which a port group accepts the command. A
+   * port group in a less restrictive state accepts the command too.
+   */
+  ScsiCommandDefinition acceptedIn(AccessState state) {
+    worst = state;
+    return this;
+  }
+
+  /**
+   * Declares that the command's CDB specifies a range of blocks. The range must be within the unit.
+   */
+  ScsiCommandDefinition at(CdbLayout blocks) {
+    span = blocks;
+    return this;
+  }
+
+  /**
+   * Declares that the command's data is an {@code UnmapList}, which specifies the blocks to operate
+   * on.
+   */
+  ScsiCommandDefinition listing() {
+    lists = true;
+    return this;
+  }
+
+  /** Declares that the initiator must send data. */
+  ScsiCommandDefinition taking(Amount data) {
+    takes = data;
+    return this;
+  }
+
+  /** Declares that the command returns data, possibly a large amount. */
+  ScsiCommandDefinition giving(Amount data) {
+    gives = data;
+    return this;
+  }
+
+  /**
+   * Declares that the command is not idempotent: a retry could see the effect of the first attempt
+   * and have a different result.
+   */
+  ScsiCommandDefinition once() {
+    once = true;
+    return this;
+  }
+
+  /**
+   * Declares that the command must run on the unit's master head, because only the master has or
+   * can access the required state. Commands that access the medium do not need this declaration.
+   */
+  ScsiCommandDefinition atMaster() {
+    atMaster = true;
+    return this;
+  }
+
+  /** Declares that the command can be started in a batch with other commands. */
+  ScsiCommandDefinition starting(Starter how) {
+    starter = how;
+    return this;
+  }
+
+  String name() {
+    return name;
+  }
+
+  int code() {
+    return usage.opcode();
+  }
+
+  /** Returns whether the operation code has service actions. */
+  boolean hasAction() {
+    return action >= 0;
+  }
+
+  /** Returns the service action, or 0 if the opcode has none. */
+  int action() {
+    return Math.max(0, action);
+  }
+
+  /** Returns the length of the CDB. */
+  int length() {
+    return length;
+  }
+
+  /** Returns the mask of the supported bits in each CDB byte. */
+  Cdb usage() {
+    return usage;
+  }
+
+  CommandAccessType access() {
+    return access;
+  }
+
+  /** Returns whether port groups in the given state accept the command. */
+  boolean isAcceptedIn(AccessState state) {
+    return state.compareTo(worst) <= 0;
+  }
+
+  /** Returns whether the given unit supports the command. */
+  boolean isSupportedBy(LogicalUnit unit) {
+    return units.test(unit);
+  }
+
+  CdbLayout span() {
+    return span;
+  }
+
+  /**
+   * Returns whether the command's blocks are listed in the command's data instead of the CDB; see
+   * {@link #listing}.
+   */
+  boolean lists() {
+    return lists;
+  }
+
+  Amount takes() {
+    return takes;
+  }
+
+  Amount gives() {
+    return gives;
+  }
+
+  /**
+   * Returns whether the command is not idempotent. An initiator must not retry a non-idempotent
+   * command whose outcome is unknown.
+   */
+  boolean isOnce() {
+    return once;
+  }
+
+  /**
+   * Returns whether the command must be forwarded to the master head in proxy mode. In proxy mode,
+   * only the master accesses the medium.
+   */
+  boolean isForMaster() {
+    return atMaster || access.needsMedium();
+  }
+
+  /** Returns the handler that executes the command on a thread. */
+  Handler handler() {
+    return handler;
+  }
+
+  /**
+   * Returns the function that starts the command asynchronously, or null if the command needs its
+   * own thread.
+   */
+  @Nullable Starter starter() {
+    return starter;
+  }
+
+  /** Rejects a CDB in which an unsupported bit is set. */
+  void check(Cdb cdb) throws CheckCondition {
+    long head = cdb.u64(0) & unusedHead;
+    long tail = cdb.u64(8) & unusedTail;
+    if (head != 0) {
+      throw unused(Long.numberOfLeadingZeros(head));
+    }
+    if (tail != 0) {
+      throw unused(Long.SIZE + Long.numberOfLeadingZeros(tail));
+    }
+  }
+
+  private static CheckCondition unused(int bit) {
+    return new CheckCondition(Sense.inCdb(bit / 8, 7 - bit % 8));
+  }
+
+  @Override
+  public String toString() {
+    return name;
+  }
+
+  /**
+   * A handler that executes a command. Before the handler runs, the CDB has been checked against
+   * the {@link ScsiCommandDefinition}. Any blocks that the command addresses are within the unit.
+   */
+  @FunctionalInterface
+  interface Handler {
+
+    /**
+     * Executes the command on a thread that may block.
+     *
+     * @throws IOException if the device fails; the initiator receives the corresponding sense data
+     */
+    ScsiResult run(ScsiTask task) throws ScsiStatusException, IOException;
+  }
+
+  /**
+   * A function that starts a command asynchronously, in a batch with other commands. No thread
+   * waits for the command.
+   */
+  @FunctionalInterface
+  interface Starter {
+    /**
+     * Adds the command to the batch. {@link ScsiTask#ended} is called when the command has
+     * completed.
+     *
+     * @return false if the command cannot be batched. A call that returns false has no effect, and
+     *     the command's {@link Handler} executes the command instead
+     */
+    boolean start(ScsiTask task, Batch batch);
+  }
+}
