@@ -282,7 +282,7 @@ class SetupCommandTest {
     Machine h1 = firstHost("--disk " + disk("sdb"));
     h1.system.active.remove("mirrorctl@node.service");
     listening.addAll(List.of("192.0.2.1:10810", "192.0.2.2:10809"));
-    assertThat(h1.unchanged(4, "--remove")).contains("h2 may be using h1:sdb");
+    assertThat(h1.unchanged(4, "--remove")).contains("h2 may be using the disk h1:sdb");
     assertThat(h1.unchanged(4, "--remove-disk sdb")).contains("systemctl stop mirrorctl-disk@sdb");
 
     listening.remove("192.0.2.1:10810");

@@ -74,7 +74,7 @@ class SaslTest {
       assertRefused(nobody, "denies access to znode /sasl for a client without a user");
 
       logInWith(jaas("Client", "username=\"mirror\" password=\"wrong\""));
-      assertRefused(nobody.withSasl(), "refuses the session to the login in section Client");
+      assertRefused(nobody.withSasl(), "refused to open a session for the login in section Client");
       logInWith(jaas("Other", "username=\"mirror\" password=\"secret\""));
       assertRefused(nobody.withSasl(), "has no section Client");
       store.close();

@@ -281,7 +281,7 @@ class ZooKeeperConnectorTest {
           ZooKeeperOptions.of(strict.connectString(), root).withConnectTimeout(TestTimeout.AFTER);
       sessions.connect(options.withUser(user("alice:secret"))).close();
       assertThat(refusal(Kind.USER_REFUSED, options))
-          .contains("refuses the session to a client without a user");
+          .contains("refused to open a session for a client without a user");
     }
   }
 

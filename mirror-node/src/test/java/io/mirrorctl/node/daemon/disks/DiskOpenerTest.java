@@ -64,7 +64,7 @@ class DiskOpenerTest {
     try (var _ = NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports)) {
       assertThatThrownBy(() -> open("coarse", socket))
           .isInstanceOf(IOException.class)
-          .hasMessageContaining("no request below 65536 bytes");
+          .hasMessageContaining("rejects requests smaller than 65536 bytes");
       open("fine", socket).close();
     }
   }
