@@ -21,13 +21,13 @@ import org.jspecify.annotations.Nullable;
 /**
  * A supervisor that keeps one worker process running for an attached device.
  *
- * <p>The kernel sends requests through a file descriptor. The supervisor process keeps the
- * descriptor open, so requests wait if no worker is running. The descriptor is the supervisor's
- * standard input, because Java passes only the standard streams to a child process.
+ * <p>The kernel sends the device's requests through a file descriptor. The supervisor process keeps
+ * that descriptor open, so requests wait while no worker is running. The descriptor is the
+ * supervisor's standard input, because Java passes only the standard streams to a child process.
  *
  * <p>A new worker must not serve requests until the previous worker has exited. A reload starts the
- * new worker before it stops the old worker. If a worker of the installed version fails to start
- * during a reload, the old worker keeps serving the device.
+ * new worker before it stops the old one. If the new worker, which runs the currently installed
+ * version, fails to start, the old worker keeps serving the device.
  *
  * <p>Threading: any thread.
  */

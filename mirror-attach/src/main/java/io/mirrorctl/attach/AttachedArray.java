@@ -149,8 +149,8 @@ public record AttachedArray(
   }
 
   /**
-   * Returns a copy of this record that omits the block device if another program has disconnected
-   * the device. The kernel may have reassigned a disconnected device.
+   * Returns a copy of this record, without the block device if another program has disconnected
+   * that device. After a disconnect, the kernel may have given the same device to a different user.
    */
   AttachedArray withoutLostDevice() {
     Optional<Path> owned = device.filter(path -> via.owns(directory(name), path));

@@ -31,9 +31,10 @@ public final class AttachmentProblemFinder {
   }
 
   /**
-   * Returns the attachment problems that the given node reports. The host's main node reports the
-   * problems of all attachments, because an attachment may be waiting for an array that no node
-   * runs. Any node other than the main node reports only on attachments of its own running arrays.
+   * Returns the attachment problems that the given node is responsible for reporting. The host's
+   * main node, which listens on the service's control socket, reports on all attachments. This rule
+   * ensures that a problem is reported even if no node is running the attached array. Any other
+   * node reports only on the arrays that it is running.
    */
   static List<Problem> find(
       List<AttachmentStatus> attachments,

@@ -298,8 +298,9 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Returns a new client ID. The first half of the ID stays the same until this host reboots.
-   * Attachments share that half because each attachment process takes over from the previous one.
+   * Returns a new client ID. The first half of the ID stays the same until this host reboots. All
+   * attachments on this host get the same first half, because a new attachment process takes over
+   * from the previous one.
    */
   private UUID identity() throws IOException {
     UUID start = UUID.fromString(readKernelSetting("random/boot_id"));
@@ -480,9 +481,9 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Handles the case in which another program has disconnected the device. This process exits,
-   * because a disconnected device only returns errors, just as if the process had been killed.
-   * Attaching the array again creates a new device.
+   * Exits this process after another program has disconnected the device. There is no reason to
+   * keep running, because a disconnected device returns only errors whether or not this process is
+   * alive. Attaching the array again creates a new device.
    */
   private void deviceEnded() {
     if (device.isPresent() && !ending) {

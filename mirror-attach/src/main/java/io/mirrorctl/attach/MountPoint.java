@@ -78,8 +78,8 @@ record MountPoint(Path path, String device, String type, String source) {
   }
 
   /**
-   * Converts an escaped field of the mount table to a path. The conversion uses a URL, because a
-   * URL can represent any byte and file names need not be valid text.
+   * Converts an escaped field of the mount table to a path. A file name may contain bytes that are
+   * not valid text, so the path is built from a URL, which can encode any byte.
    */
   static Path path(String field) {
     String name =

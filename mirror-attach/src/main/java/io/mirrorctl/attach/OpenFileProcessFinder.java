@@ -126,7 +126,7 @@ final class OpenFileProcessFinder {
 
   /**
    * Waits until the given processes have closed the given files. Other processes are ignored,
-   * because udev and similar programs open a disk repeatedly and briefly to probe it.
+   * because programs such as udev keep opening disks briefly to probe them.
    *
    * @throws CommandException if a process keeps a file open; the message names the array and the
    *     process

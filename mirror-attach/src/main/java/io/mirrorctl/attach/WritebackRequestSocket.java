@@ -20,12 +20,12 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
 /**
- * The Unix socket on which a stopping server asks an attachment to write back its cached data.
+ * The Unix socket on which a stopping server asks an attached device to write back its cached data.
  *
  * <p>The server requests a writeback simply by connecting. The attachment sends one byte per second
  * as a heartbeat, and closes the connection when the writeback has finished or stalled. The server
- * cannot call {@code sync} itself. If the array is stalled, {@code sync} hangs uninterruptibly and
- * would prevent the restart that ends the stall.
+ * cannot call {@code sync} itself, because that call hangs uninterruptibly while the array is
+ * stalled. A server that hung in {@code sync} could not be restarted to end the stall.
  */
 final class WritebackRequestSocket implements Closeable {
   private static final System.Logger LOG = System.getLogger(WritebackRequestSocket.class.getName());

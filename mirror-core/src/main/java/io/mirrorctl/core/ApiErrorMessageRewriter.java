@@ -11,7 +11,10 @@ import java.util.regex.Pattern;
  * methods.
  */
 public final class ApiErrorMessageRewriter {
-  /** The replacements for creating an array. */
+  /**
+   * The rewriter for errors from creating an array, which replaces command-line flags with their
+   * Java API equivalents.
+   */
   public static final ApiErrorMessageRewriter CREATE =
       new ApiErrorMessageRewriter(
           Map.of(
@@ -23,8 +26,8 @@ public final class ApiErrorMessageRewriter {
               "Checksums.Verify.ALL"));
 
   /**
-   * The pattern for a flag or a complete mirrorctl command. A command is matched as a whole, so
-   * that its flags remain unchanged.
+   * The pattern that matches a single flag or a whole mirrorctl command line in a message. Matching
+   * a whole command line keeps the flags inside it from being rewritten.
    */
   private static final Pattern FLAG = Pattern.compile("\\bmirrorctl [^;,]*|(?<![^ (])--[a-z-]+");
 

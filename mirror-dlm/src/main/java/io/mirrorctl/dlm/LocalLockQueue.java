@@ -26,10 +26,11 @@ import org.jspecify.annotations.Nullable;
  * waiting requests.
  *
  * <p>Two invariants provide mutual exclusion. First, the modes of the local holders are compatible
- * with each other. Second, the mode of the {@link ProcessSharedClusterLock} includes the mode of
- * every local holder. After every event, {@link #advance} first downgrades the {@link
- * ProcessSharedClusterLock} to the mode that the holders need, and then submits the next request.
- * If a grant arrives after its request was withdrawn, the downgrade also releases that grant.
+ * with each other. Second, the process holds the {@link ProcessSharedClusterLock} in a mode at
+ * least as strong as that of every local holder. After every event, {@link #advance} downgrades the
+ * {@link ProcessSharedClusterLock} to the mode that the local holders still need. The next request
+ * is submitted only after that downgrade. If the cluster grants a request that has already been
+ * withdrawn, the next downgrade releases the unwanted grant.
  *
  * <p>A new request queues behind other processes even if this process already holds the lock in a
  * sufficient mode. Queuing every new request keeps local threads from starving other processes.
@@ -62,8 +63,8 @@ final class LocalLockQueue {
   private @Nullable LockRequest submitted;
 
   /**
-   * A request that was postponed to avoid a deadlock with another process. The other process is
-   * waiting for this node to downgrade its lock. The request is retried later.
+   * A request that this node will retry later, because waiting for it now would deadlock. The
+   * deadlock would involve another process that is waiting for this node to downgrade its lock.
    */
   private @Nullable LockRequest deferred;
 
@@ -133,8 +134,8 @@ final class LocalLockQueue {
   }
 
   /**
-   * Marks a request as expired after its timeout has passed. An expired request is granted only if
-   * the lock is free, and is withdrawn otherwise.
+   * Records that a request's timeout has passed. An expired request is still granted if the lock is
+   * free, and is withdrawn if it would have to wait.
    */
   synchronized void expire(LocalLockRequest request) {
     request.expired = true;
@@ -289,8 +290,9 @@ final class LocalLockQueue {
   }
 
   /**
-   * Translates a local request into a request for the cluster-wide lock. The requested mode is at
-   * least as strong as the node's current mode, so a downgrade can always undo a late grant.
+   * Translates a local request into a request for the cluster-wide lock. The new request never asks
+   * for less than the mode that this node already holds. If the lock is granted too late to be
+   * used, a downgrade can therefore restore the previous mode.
    */
   private LockRequest translate(LocalLockRequest request) {
     return new LockRequest(

@@ -14,8 +14,8 @@ import org.jspecify.annotations.Nullable;
 /** A thread's request to acquire a lock, convert it or set its value. */
 final class LocalLockRequest {
   /**
-   * The minimum time to wait for other processes. This minimum gives another process time to
-   * release a read lock that it has cached but is not using.
+   * The minimum time to wait for other processes. Another process may have cached a read lock that
+   * it is not using, and needs this time to release it.
    */
   private static final Duration MIN_REMOTE_WAIT = ReadLockCache.DURATION.multipliedBy(3);
 

@@ -94,8 +94,8 @@ public final class LockHandle implements AutoCloseable {
   }
 
   /**
-   * Stores a value for later holders, and returns when ZooKeeper has committed it. The lock
-   * occupies a znode until its value is set to an empty array.
+   * Stores a value for later holders, and returns when ZooKeeper has committed it. A lock that has
+   * a value keeps its znode in ZooKeeper; to free the znode, set the value to an empty array.
    *
    * @param newValue at most {@link Locks#MAX_VALUE_BYTES} bytes
    * @throws LockLostException if the lock was lost; the value may or may not have been stored

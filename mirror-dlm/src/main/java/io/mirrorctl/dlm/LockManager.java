@@ -46,7 +46,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * One node's membership in a cluster, with asynchronous access to locks and broadcasts. Programs
- * that need only locks should start with {@link Locks}. If the node halts, close the instance and
+ * that need only locks should use {@link Locks} instead. If the node halts, close the instance and
  * join the cluster again.
  *
  * <p>An instance provides three services.
@@ -58,13 +58,14 @@ import org.jspecify.annotations.Nullable;
  *   <li>{@link #membership} reports the active nodes and this node's lease, and can eject nodes.
  * </ul>
  *
- * <p>All methods block and are thread-safe. Listeners and the dependent stages of futures run on
- * callback threads, even where their documentation specifies the event loop. Callbacks start in the
- * order of their events and normally run one at a time. Later callbacks stop waiting for a callback
- * that runs longer than 250 ms or blocks on one of this instance's futures.
+ * <p>All methods block and are thread-safe. Listeners, and actions chained to futures, run on
+ * separate callback threads. They use the callback threads even if their own documentation says
+ * that they run on the event loop. Callbacks start in the order of their events and normally run
+ * one at a time. If a callback runs longer than 250 ms, the next callback starts without waiting
+ * for it. The next callback also starts if the current one blocks on a future from this instance.
  *
- * <p>A lock request, a transaction or an unsent message is withdrawn if its future is cancelled or
- * times out. Lock releases, membership changes and the messages of a transaction always run to
+ * <p>If you cancel a future or it times out, its lock request, transaction or unsent message is
+ * withdrawn. Lock releases, membership changes and the messages of a transaction always run to
  * completion.
  */
 public final class LockManager implements AutoCloseable {
@@ -257,7 +258,8 @@ public final class LockManager implements AutoCloseable {
   /**
    * Joins a lockspace together with its broadcast channel. A member that does not reply to a
    * broadcast in time is ejected from the cluster. This node halts if it cannot apply a message.
-   * This node also halts if its first transaction fails after sending a message.
+   * This node also halts if it has sent a message in its first transaction and that transaction
+   * then fails.
    *
    * @param listener is notified when members join or leave
    * @param receiver applies the messages of other nodes, possibly before this method returns

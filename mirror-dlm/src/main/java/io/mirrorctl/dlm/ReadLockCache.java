@@ -8,7 +8,7 @@ import org.jspecify.annotations.Nullable;
 /**
  * A short-lived cache of one read (PR) grant, for a process that acquires a read lock in a tight
  * loop. Reusing the grant is safe for two reasons: the lock's value cannot change in PR mode, and
- * readers may share a fencing token. The lock manager itself retains only EX grants.
+ * readers may share a fencing token. The lock manager has its own cache, but only for EX grants.
  *
  * <p>The monitor of the owning {@link LocalLockQueue} guards this object.
  */
@@ -34,8 +34,8 @@ final class ReadLockCache {
   }
 
   /**
-   * Records the time of a reply from ZooKeeper. The cache measures the application's idle time from
-   * the last reply, so that ZooKeeper's latency does not count as idle time.
+   * Records the time of a reply from ZooKeeper. The application counts as idle only from the last
+   * reply onward, so time spent waiting for ZooKeeper is excluded.
    */
   void replied(long nowMillis) {
     lastActivityMillis = nowMillis;

@@ -144,9 +144,9 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Works like {@link #assemble}, but also starts the array if members are missing and no other
-   * node is using it. List only the remaining disks. Writes that reached only the missing members
-   * are not visible.
+   * Starts an array like {@link #assemble}, but tolerates missing members if no other node is using
+   * the array. List only the remaining disks. The array will lack any writes that reached only the
+   * missing members.
    */
   public BlockDevice assembleDegraded(String array, String... disks) throws IOException {
     return startArray(array, disks, true);

@@ -249,8 +249,8 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Returns the incarnations of the nodes that are up. Node names would not be enough, because a
-   * name may also refer to an incarnation that has ended.
+   * Returns the name and incarnation number of each node that is up. The name alone would not
+   * distinguish a running node from an earlier incarnation of it.
    */
   private static Set<String> up(ClusterMembers members) {
     return members.nodes().stream()

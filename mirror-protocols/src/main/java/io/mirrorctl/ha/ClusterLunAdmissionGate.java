@@ -20,15 +20,14 @@ import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
 /**
- * The gate of a logical unit that several heads serve concurrently. A gate is a cluster lock that a
- * head must hold to admit commands. The gate ensures that this head's copy of the LUN record is
- * current whenever commands are admitted; see docs/protocols/heads.md.
+ * The gate that admits SCSI commands to a logical unit that several heads serve concurrently. A
+ * gate is a cluster lock that a head must hold to admit commands. The gate ensures that this head's
+ * copy of the LUN record is current whenever commands are admitted; see docs/protocols/heads.md.
  *
- * <p>If a head disappears, changes to the LUN record wait until the head is confirmed dead and its
- * array slot has been taken over. Waiting for the takeover ensures that a dead head's write cannot
- * take effect after the LUN record has changed. Commands keep running while a change to the LUN
- * record is waiting. The takeover is followed by the release of everything that the dead head's
- * sessions held.
+ * <p>If a head disappears, the LUN record cannot change until that head is confirmed dead and
+ * another node has taken over its bitmap slot. Otherwise, a write from the dead head could take
+ * effect after the LUN record has changed. Commands keep running while a change to the LUN record
+ * is waiting. After the takeover, everything that the dead head's sessions held is released.
  *
  * <p>The head admits commands only if the node's lease is valid. A command may still complete after
  * the lease has expired. The head therefore checks {@link IscsiHeadGroupMembership#hasLease}
@@ -59,10 +58,7 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
    */
   private final FairTimedMutex use;
 
-  /**
-   * Whether another head is waiting for the LUN's gate and no local thread has handled that request
-   * yet.
-   */
+  /** Whether this head still has to respond to another head's request for the LUN's gate lock. */
   private final AtomicBoolean wanted = new AtomicBoolean();
 
   private final Runnable viewChanged = this::viewChanged;
@@ -83,10 +79,11 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   /**
    * Adds this node to the heads that serve an array as a LUN.
    *
-   * <p>Another head may hold the LUN's gate lock for a long time. For example, a head that dies
-   * while changing the LUN record holds the gate until its death is confirmed. This method returns
-   * even if the gate is unavailable or the LUN record {@linkplain LunRecordAccessor#isLost is
-   * lost}. The logical unit starts admitting commands as soon as it can.
+   * <p>Another head may hold the LUN's gate lock for a long time. For example, if a head dies while
+   * changing the LUN record, its gate lock is not released until the death is confirmed. This
+   * method returns even if the gate lock is unavailable or the LUN record {@linkplain
+   * LunRecordAccessor#isLost is lost}. The logical unit starts admitting commands as soon as it
+   * can.
    *
    * @param identity the identity that the logical unit uses until its record is known
    * @throws IOException if the record cannot be used, or this node is out of the cluster
@@ -147,8 +144,9 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Makes one attempt to start serving, and returns false on failure. This method holds the {@link
-   * #use} lock only briefly, because a thread that closes the gate needs the same lock.
+   * Makes one attempt to start serving the LUN, and returns false on failure. This method holds the
+   * {@link #use} lock only briefly, because other threads need that lock to stop admitting
+   * commands.
    */
   private boolean tryToBegin() {
     // Wait for any change to the LUN record that began before the record was lost.
@@ -345,7 +343,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
 
   /**
    * Adopts the changes that other heads have made to the LUN record, and resumes serving. Called
-   * when the LUN's gate has been granted in PR mode and no command is in progress.
+   * once this head holds the LUN's cluster lock (the gate) in shared (PR) mode, while no command is
+   * running.
    */
   private void refreshRecord(ValueBlock value) throws IOException {
     long version = copy.record().version();
@@ -359,8 +358,8 @@ public final class ClusterLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Repeats the startup procedure, because this head does not know the latest LUN record. No
-   * command may be in progress.
+   * Repeats the startup procedure, because this head does not know the latest LUN record. The
+   * caller must ensure that no command is in progress.
    */
   private void restart() {
     copy.forget();

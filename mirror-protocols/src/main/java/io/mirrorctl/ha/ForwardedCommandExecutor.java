@@ -30,11 +30,12 @@ import org.jspecify.annotations.Nullable;
 /**
  * The executor of the commands that the other head forwards to this head over one connection.
  *
- * <p>This head starts a modifying command only if the initiator is certain to be still waiting for
- * it. With each command, the other head reports how long the initiator is certain to wait (the
- * validity period). Each command also carries a deadline for starting it. Each command refers to
- * the latest ping that the other head had received from this head. The validity period and the
- * start deadline both count from the time at which this head sent the ping.
+ * <p>This head starts a command that modifies data only if the initiator is certain to be still
+ * waiting for the result. With each command, the other head reports how long the initiator is
+ * certain to wait (the validity period). Each command also carries a deadline for starting it. This
+ * head sends pings to the other head, and each forwarded command identifies the latest ping that
+ * has arrived there. A command's validity period and start deadline are both measured from the
+ * moment this head sent the ping that the command identifies.
  *
  * <p>Threading: {@link #received} is called by the reader thread. Commands that arrive together
  * start together. If a command has to block, it gets its own thread.
@@ -45,7 +46,7 @@ final class ForwardedCommandExecutor {
 
   static final int MAX_CDB_BYTES = 16;
 
-  /** The direction of a command for which the other head supplies data. */
+  /** The transfer direction in which the other head sends the command's data to this head. */
   static final int SENDS = 0;
 
   /** The transfer direction in which the other head receives the command's data into a buffer. */
@@ -175,9 +176,8 @@ final class ForwardedCommandExecutor {
     private volatile boolean begun;
 
     /**
-     * This head's decision on whether to serve a visit. A visit is a command that another head
-     * forwarded because it expects this head to own the command's range. The value is null for any
-     * other kind of command.
+     * Whether this head serves a command that was forwarded to it as the presumed owner of the
+     * command's block range. The value is null if the command was forwarded for any other reason.
      */
     private volatile @Nullable Visit visit;
 

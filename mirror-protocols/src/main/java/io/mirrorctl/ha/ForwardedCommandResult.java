@@ -34,8 +34,8 @@ record ForwardedCommandResult(
   static final ForwardedCommandResult AGAIN = new ForwardedCommandResult(null, null, 0, 0, null);
 
   /**
-   * The possible outcomes of a visit, which is a command forwarded to the head that owns the
-   * command's block range. The outcomes are ordered by wire code, starting at 1.
+   * The replies that a head can give when it is forwarded a command for a block range that it is
+   * thought to own. The list is ordered by wire code, starting at 1.
    */
   private static final ImmutableList<Visit> VISITS =
       ImmutableList.of(Visit.REFUSED, Visit.SERVED, Visit.LAST);
@@ -105,7 +105,8 @@ record ForwardedCommandResult(
   }
 
   /**
-   * Converts this result into the result of a locally executed command.
+   * Converts the result of a forwarded command into the {@code ScsiResult} that a local command
+   * would return.
    *
    * @param room a buffer from the shared pool that holds the returned data, or null if there is
    *     none

@@ -40,20 +40,20 @@ import org.jspecify.annotations.Nullable;
  * A sender that forwards this head's commands to the other head over one connection.
  *
  * <p>Each command has a validity period, during which the initiator is certain to keep waiting for
- * it. The LUN's master head starts a modification only within the command's validity period. If the
- * link goes down, this head only has to wait for the validity period to end, because the master
- * never starts an expired command.
+ * it. The LUN's master does not start a command that modifies the LUN once its validity period has
+ * expired. If the link goes down, this head therefore only has to wait until its forwarded commands
+ * have expired.
  *
- * <p>Commands are sent as soon as their batch is submitted. Delaying commands to form larger writes
- * would save system calls, but would increase latency. Each saved system call would also cost a
- * thread switch.
+ * <p>Commands are sent as soon as their batch is submitted. Holding commands back to send several
+ * at once would save system calls, but would increase latency. It would also cost one thread switch
+ * for every system call that it saved.
  *
  * <p>Threading: safe to call from any thread.
  */
 final class ForwardedCommandSender {
   /**
-   * The maximum number of commands in flight; further commands wait on this head. Each command
-   * lends the other head at most one buffer.
+   * The maximum number of forwarded commands in flight; additional commands are queued on this
+   * head. Each command gives the other head access to at most one of this head's buffers.
    */
   private static final int MAX_IN_FLIGHT = 128;
 
@@ -63,20 +63,20 @@ final class ForwardedCommandSender {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(500);
 
   /**
-   * The longest validity period that this head reports for a command. During the validity period,
-   * the initiator is certain to keep waiting for the command.
+   * The upper limit on the validity period of a forwarded command. The validity period tells the
+   * other head how long the initiator is certain to keep waiting for the command.
    */
   private static final long MAX_VALIDITY_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   /**
-   * The time after which an unanswered visit (a command forwarded to the head that owns its range)
-   * is overdue. An overdue command indicates that a disk is stalling the other head.
+   * The time after which a command is overdue if it was forwarded to the head that owns its block
+   * range. An overdue command indicates that the other head is waiting for a stalled disk.
    */
   private static final long VISIT_OVERDUE_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * The allowance for clock drift, as a divisor. The clocks of two heads may differ in speed by at
-   * most 1/100.
+   * The divisor that gives the safety margin for clock drift between heads. The value 100 assumes
+   * that the clock rates of two heads differ by at most 1%.
    */
   private static final int DRIFT = 100;
 
@@ -94,16 +94,17 @@ final class ForwardedCommandSender {
   private final Map<NexusSession, Long> announced = new ConcurrentHashMap<>();
 
   /**
-   * Whether the other head may support visits. A visit is a command that is forwarded to the head
-   * that owns the command's block range. A head that runs an earlier release takes ownership of the
-   * range instead of using visits.
+   * Whether the other head may support forwarding a command to the head that owns the command's
+   * block range. A command that is forwarded to the owner of its range is called a visit. A head
+   * that runs an earlier release does not forward such commands, but takes ownership of the range
+   * itself.
    */
   private volatile boolean knowsVisits = true;
 
   /**
-   * Whether the last poll found that a command forwarded to a range's owner is overdue. As long as
-   * this flag is set, this head acquires ranges itself instead of forwarding commands to their
-   * owner.
+   * Whether the last poll found that the other head is late in answering a command for a range that
+   * it has locked. While this flag is set, this head locks ranges itself instead of forwarding
+   * commands to the head that holds the lock.
    */
   private volatile boolean isHeldUp;
 
@@ -367,9 +368,10 @@ final class ForwardedCommandSender {
     }
 
     /**
-     * Writes how long the initiator is certain to keep waiting for the command, and how long the
-     * start of the command may be delayed. Both periods are measured from the last ping that this
-     * head received.
+     * Appends the command's two time limits to the message. The first limit is how long the
+     * initiator is certain to keep waiting for the command. The second limit is how long the
+     * command may wait before it starts. Both limits are measured from the last ping that this head
+     * received.
      */
     private void putValidity(ByteBuffer message) {
       // Read the ping first, because the ping must be older than the time at which the periods are

@@ -24,9 +24,10 @@ import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.concurrent.TimeUnit;
 
 /**
- * This node's membership in the cluster's group of iSCSI heads, for one incarnation of the node.
- * The {@linkplain ClusterLunAdmissionGate gates} of all LUNs on the node keep their shared state in
- * this object.
+ * This node's membership in the cluster's group of iSCSI heads. An instance lasts for one
+ * incarnation of the node, that is, until it leaves the cluster or halts. It also holds the state
+ * that is shared by the {@linkplain ClusterLunAdmissionGate admission gates} of all LUNs on the
+ * node.
  *
  * <p>Threading: may be called from any thread except the node's event loop, because the methods
  * wait for that loop.
@@ -50,7 +51,10 @@ public final class IscsiHeadGroupMembership implements Closeable {
   /** The action that restores the LUN record of each array if the record is missing. */
   private final Map<UUID, Restorer> onLoss = new ConcurrentHashMap<>();
 
-  /** The ticker time of the last timeout on a LUN's gate, or 0 if no wait has timed out. */
+  /**
+   * The time at which a wait for a LUN's cluster lock (its gate) last timed out, as a ticker
+   * reading. The value is 0 if no wait has timed out.
+   */
   private volatile long lastTimeout;
 
   private IscsiHeadGroupMembership(
@@ -183,9 +187,9 @@ public final class IscsiHeadGroupMembership implements Closeable {
   }
 
   /**
-   * Returns how long, in nanoseconds, a head waits for a LUN's gate before it continues without the
-   * gate. If one dead head holds the gates of several LUNs, this head waits for the full timeout
-   * only once.
+   * Returns how long a head waits for a LUN's cluster lock (the gate) before it continues without
+   * it, in nanoseconds. The wait is much shorter after a recent timeout, so that a dead head does
+   * not cause a full timeout on each of its LUNs.
    */
   long gateTimeoutNanos() {
     long vain = lastTimeout;
@@ -226,7 +230,10 @@ public final class IscsiHeadGroupMembership implements Closeable {
     onLoss.put(array, restorer);
   }
 
-  /** Unregisters only the given restorer. A newer restorer for the same LUN remains registered. */
+  /**
+   * Unregisters the given callback for restoring a deleted LUN record. If a newer callback has been
+   * registered for the same LUN, it stays registered.
+   */
   public void forget(UUID array, Restorer restorer) {
     boolean _ = onLoss.remove(array, restorer);
   }

@@ -33,9 +33,9 @@ import java.util.stream.Stream;
  *
  * <p>Before a head requests the gate in EX mode, it acquires a second lock, called the turn lock.
  * The turn lock ensures that only one head at a time requests EX, in order of arrival. A head that
- * holds the gate in NL mode waits only for PR, and therefore sees every version of the record. With
- * two heads, a change to the record costs five commits: four by the changing head and one by the
- * other head.
+ * yields the gate to another head converts it to NL mode and then waits only for PR. The yielding
+ * head therefore sees every version of the LUN record. With two heads, changing the LUN record
+ * takes five ZooKeeper commits: four by the head that changes it and one by the other head.
  *
  * <p>Threading: may be used by one thread at a time. An {@link IOException} means that this head no
  * longer participates in the lockspace.
@@ -72,17 +72,17 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Converts the gate and the turn lock to NL, so that this head blocks no other head. This method
-   * must be called before the other methods, so that all later lock requests are conversions.
-   * Conversions take precedence over new requests.
+   * Converts both of the LUN's cluster locks (gate and turn) to null (NL) mode, so that this head
+   * blocks no other head. Call this method first, so that every later request converts a lock that
+   * this head already holds. The lock manager serves conversions before new requests.
    */
   void downgradeAll() throws IOException {
     var _ = all(List.of(Step.to(turn, LockMode.NL), Step.to(gate, LockMode.NL)));
   }
 
   /**
-   * Converts the gate lock to null (NL) mode, which stops this head from admitting commands. After
-   * the conversion, other heads no longer assume that this head has the LUN record.
+   * Converts the gate lock to null (NL) mode, which stops this head from admitting commands. From
+   * then on, the other heads do not expect this head to have a current copy of the LUN record.
    */
   void downgradeGate() throws IOException {
     var _ = all(List.of(Step.to(gate, LockMode.NL)));
@@ -103,7 +103,7 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Waits for the initial grant of PR.
+   * Acquires the lock in shared (PR) mode for the first time, waiting if necessary.
    *
    * @return false if the lock was not granted by the deadline
    */
@@ -137,7 +137,8 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Acquires the turn lock, which prevents other heads from requesting the gate in EX mode.
+   * Acquires the {@code turn} lock, which makes this head the only one that may request exclusive
+   * access to the LUN's gate lock.
    *
    * @return false if the turn lock was not granted by the deadline or the thread was interrupted
    */
@@ -171,7 +172,10 @@ final class LunAdmissionLock {
     return true;
   }
 
-  /** Waits for the gate to be granted, and ejects heads that block the request for too long. */
+  /**
+   * Waits for the LUN's gate lock to be granted, and ejects any head that blocks the request for
+   * too long.
+   */
   private boolean isDoneInTime(CompletableFuture<?> asked, LockMode wanted, long deadline)
       throws IOException {
     boolean done = false;
@@ -212,16 +216,17 @@ final class LunAdmissionLock {
   }
 
   /**
-   * Converts the gate from EX to PR, so that all heads admit commands under the given version of
-   * the record. This head keeps the turn lock, which serializes EX requests.
+   * Converts the LUN's gate lock from EX to PR, so that all heads can execute commands again. The
+   * heads then use the given version of the LUN record. This head keeps the turn lock, which
+   * ensures that only one head at a time requests EX mode.
    */
   void downgradeToShared(long version) throws IOException {
     var _ = all(List.of(new Step(gate, to(LockMode.PR, version))));
   }
 
   /**
-   * Converts the gate from EX to PR like {@link #downgradeToShared}, and also releases the turn
-   * lock, which serializes EX requests.
+   * Converts the LUN's gate lock from EX to PR like {@link #downgradeToShared}, and also releases
+   * the turn lock. The turn lock ensures that only one head at a time requests EX mode.
    */
   void endExclusive(long version) throws IOException {
     var _ = all(List.of(new Step(gate, to(LockMode.PR, version)), Step.to(turn, LockMode.NL)));

@@ -19,9 +19,10 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A watchdog that ejects other heads from the cluster if they keep this head waiting too long for a
- * LUN's gate. The waiting time accumulates across attempts to change the LUN record, because
- * initiators retry. The waiting time is reset when a node joins or leaves, because a membership
- * change suspends I/O, and the I/O may be waiting for a dead node's resources.
+ * LUN's cluster lock (the gate). Because initiators retry their commands, the watchdog adds up the
+ * waits of successive attempts to change the LUN record. The total is reset when a node joins or
+ * leaves. A membership change suspends I/O, and that I/O may also be waiting for a dead node's
+ * resources.
  *
  * <p>Threading: only one thread may wait at a time; {@link #viewChanged} may be called from any
  * thread.
@@ -32,7 +33,8 @@ final class LunAdmissionWatchdog {
   private static final long EJECT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(35);
 
   /**
-   * The longest pause between two waits for the gate lock that still counts as one continuous wait.
+   * The idle time after which the measured wait for the gate lock restarts from zero. Waits with
+   * shorter pauses between them count as one continuous wait.
    */
   private static final long IDLE_RESET_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -53,7 +55,11 @@ final class LunAdmissionWatchdog {
     changed = true;
   }
 
-  /** Starts a wait for the gate, and returns the ticker time at which {@link #eject} is due. */
+  /**
+   * Records that this head has started to wait for a LUN's gate (the cluster lock that admits
+   * commands). Returns the ticker time at which the caller should call {@link #eject} if it is
+   * still waiting.
+   */
   long begin() {
     begun = env.ticker().read();
     if (changed || begun - ended > IDLE_RESET_NANOS) {

@@ -14,8 +14,9 @@ import java.util.UUID;
  */
 enum ProxyMessageType {
   /**
-   * One part of a session announcement. A head announces each session whose commands it forwards;
-   * see {@link ForwardedCommandExecutor}.
+   * One part of a message that describes an initiator's session to the other head. A head sends
+   * this description for every session from which it forwards commands; see {@link
+   * ForwardedCommandExecutor}.
    */
   SESSION(0),
   /** A session has ended. */

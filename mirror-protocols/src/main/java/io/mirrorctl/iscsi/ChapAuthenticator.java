@@ -70,7 +70,10 @@ final class ChapAuthenticator {
     return state == State.DONE || state == State.OPEN;
   }
 
-  /** Removes the authentication keys from the received keys, and writes the responses to them. */
+  /**
+   * Processes the authentication keys of a login request. This method removes those keys from
+   * {@code keys} and writes the responses to {@code out}.
+   */
   void take(Map<String, String> keys, TextOutput out) throws LoginRefusal {
     String methods = keys.remove("AuthMethod");
     if (methods != null) {

@@ -20,8 +20,8 @@ final class DataOutTransfer {
 
   /**
    * Whether the last PDU of the current sequence has arrived. This field is written after the other
-   * fields and read before them. The order of field accesses ensures that a PDU that arrives too
-   * early is not mistaken for part of the next sequence.
+   * fields and read before them. Because this field is written last, a PDU that arrives before the
+   * next sequence is fully set up is not accepted as part of it.
    */
   private volatile boolean over;
 

@@ -7,16 +7,16 @@ import java.time.Duration;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A lease for one connection. A valid lease guarantees that the initiator is still waiting for the
- * commands that it sent over the connection. During a temporary network outage, the initiator may
- * abandon the connection. The initiator may resend a write over another connection and follow it
- * with newer writes. A write from an abandoned connection may still be in a queue or buffer, and
- * must not take effect.
+ * A lease that shows whether the initiator still uses a connection. While the lease is valid, the
+ * initiator is certain to be waiting for the commands that it sent over the connection. During a
+ * brief network outage, the initiator may abandon the connection, resend a write over another one,
+ * and then send newer writes. The original write may still be in a queue or buffer, and must not
+ * take effect, because it could overwrite the newer data.
  *
- * <p>The initiator renews the lease by answering a ping or a data request. Each renewal lasts for
- * {@link #LENGTH}, counted from the time at which the target sent the ping or data request. The
- * target sends a ping every second as long as commands arrive, and whenever an operation is waiting
- * for the lease. An idle connection is not pinged. The target defers a ping if data is in flight.
+ * <p>The initiator renews the lease by answering a ping or a request for data. Each renewal lasts
+ * for {@link #LENGTH}, counted from the moment when the target sent the ping or request. The target
+ * sends a ping every second as long as commands arrive, and whenever an operation is waiting for
+ * the lease. An idle connection is not pinged. The target defers a ping if data is in flight.
  * Versions of libiscsi before 1.20 drop the connection if a ping arrives in the middle of a data
  * transfer.
  *
@@ -26,8 +26,8 @@ final class InitiatorLivenessLease {
   static final Duration LENGTH = Duration.ofSeconds(4);
 
   /**
-   * How long the initiator may stay silent when an operation is waiting for the lease. After this
-   * time, the connection is considered unusable.
+   * How long an operation waits for a silent initiator to show that it is still connected. After
+   * this time, the connection is considered unusable.
    */
   static final Duration SILENCE = Duration.ofSeconds(10);
 
@@ -115,8 +115,8 @@ final class InitiatorLivenessLease {
   }
 
   /**
-   * Records that a ping is about to be sent, and returns the ping's tag. The ping follows all
-   * earlier output.
+   * Records that a ping is about to be sent, and returns the ping's tag. The ping is sent after
+   * everything that was already written to the connection.
    */
   synchronized int sending() {
     sent = now();

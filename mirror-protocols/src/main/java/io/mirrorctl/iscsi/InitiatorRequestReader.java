@@ -35,8 +35,8 @@ final class InitiatorRequestReader {
   private static final int MAX_TASKS = CommandWindow.SIZE + 32;
 
   /**
-   * The sense data for "ABORTED COMMAND, protocol service CRC error". The target also reports a CRC
-   * error when data from the initiator is lost.
+   * The sense data for "ABORTED COMMAND, protocol service CRC error". The target uses this sense
+   * data not only for CRC errors but also when data from the initiator is lost.
    */
   private static final Sense DATA_LOST = new Sense(0xb, 0x4705);
 
@@ -204,8 +204,8 @@ final class InitiatorRequestReader {
   }
 
   /**
-   * Starts a task management function. Affected commands that are still waiting for data are
-   * discarded immediately, because they have not been passed on for execution yet.
+   * Starts a task management function. If the function affects a command that is still waiting for
+   * its data, that command has not started executing and is discarded immediately.
    */
   private IscsiMessage management(TaskManagementRequest management) throws IOException {
     boolean _ = pdu.drop();
@@ -317,7 +317,10 @@ final class InitiatorRequestReader {
     return readyTasks.poll();
   }
 
-  /** Advances a task that has no data in transit, and requests more data if the task needs it. */
+  /**
+   * Decides the next step for a task when none of its data is in transit. If the task needs more
+   * data, this method requests it from the initiator.
+   */
   private @Nullable IscsiTask proceed(IscsiTask task) {
     boolean isHere = task.hasEnded() || task.received() == task.wanted();
     // The task's thread is waiting for this piece of data, unless the task was aborted.

@@ -197,8 +197,8 @@ final class IscsiConnection
 
   /**
    * Waits for this connection to release all its resources. The wait ends early if the deadline
-   * passes. The wait also ends if this connection turns out to have been open when the newer
-   * connection ({@code later}) arrived.
+   * passes. The wait also ends once it is known that this connection was still open when the {@code
+   * later} connection arrived.
    */
   void awaitClosedOrKnownOpen(IscsiConnection later, long until) throws InterruptedException {
     while (!line.wasOpenAfter(later.arrival) && server.env().ticker().read() - until < 0) {

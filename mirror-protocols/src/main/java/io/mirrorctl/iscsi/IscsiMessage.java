@@ -44,8 +44,8 @@ sealed interface IscsiMessage
   }
 
   /**
-   * A response that either announces the end of the session or is sent during the session's
-   * shutdown.
+   * A response that is sent while the session is shutting down, or that announces the end of the
+   * session.
    */
   record Last(IscsiMessage message) implements Answer {}
 

@@ -44,8 +44,8 @@ final class IscsiSession
   private static final int MAX_NOTICES = 4 * CommandWindow.SIZE;
 
   /**
-   * How long a new login waits at most for all heads (the nodes that serve the target) to release
-   * the old session's resources.
+   * The maximum time that a new login waits for the old session's resources to be released. The
+   * resources must be released on all heads (the nodes that serve the target).
    */
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(1);
 

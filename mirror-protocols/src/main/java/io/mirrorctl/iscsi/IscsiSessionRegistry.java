@@ -57,10 +57,10 @@ final class IscsiSessionRegistry {
   }
 
   /**
-   * Waits for the initiator's abandoned sessions to end. A session counts as abandoned if the
-   * initiator closed it before opening the given connection. The initiator expects the resources of
-   * abandoned sessions to be free. The target cannot always determine whether the initiator has
-   * closed a busy connection. The wait for a busy connection is limited to {@link
+   * Waits until the target has cleaned up the sessions that the initiator closed before opening the
+   * given connection. An initiator that closes one session and opens another expects the old
+   * session's resources to be free. While an old connection is busy, the target cannot always tell
+   * whether the initiator has closed it. The wait for a busy connection is limited to {@link
    * #CLOSE_CHECK_TIMEOUT}.
    */
   void awaitAbandonedSessions(SessionKey ends, IscsiConnection connection)

@@ -21,8 +21,9 @@ public interface IscsiTargetLookup {
   List<Offer> offersFor(String initiator);
 
   /**
-   * Returns whether the initiator is allowed to use a target that this node does not currently
-   * offer. If the result is true, the initiator should retry later or at another portal.
+   * Returns whether the target is not served by this node at present, although the initiator has
+   * permission to use it. If the result is true, the initiator should retry later or at another
+   * portal.
    */
   default boolean isTemporarilyUnavailable(String target, String initiator) {
     return false;

@@ -42,7 +42,10 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     /** Called when the task has its result. */
     void ended(IscsiTask task);
 
-    /** Called when the task must be executed on a thread. */
+    /**
+     * Called when the task could not be completed without blocking, and must be executed on a
+     * thread instead.
+     */
     void undone(IscsiTask task);
   }
 
@@ -72,7 +75,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   /** The number of bytes that the completed pieces of the data transfer have moved. */
   private volatile long moved;
 
-  /** The number of data bytes that the current piece needs from the initiator. */
+  /** The number of bytes that the initiator must send for the current piece of the transfer. */
   private volatile int wanted;
 
   /**
@@ -99,12 +102,15 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private @Nullable ScsiResult part;
 
   /**
-   * The part of the command that remains to be executed. The result of the preceding piece of the
-   * command is stored in {@code part}.
+   * The remainder of a command that is executed in several pieces. The {@code part} field holds the
+   * result of the previous piece.
    */
   private @Nullable ScsiCommand next;
 
-  /** The number of data bytes that the command, or the current piece, has for the initiator. */
+  /**
+   * The number of data bytes that the command has for the initiator. If the command transfers its
+   * data in pieces, only the current piece is counted.
+   */
   private int available;
 
   /** The number of Data-In PDUs sent to the initiator. */
@@ -113,9 +119,9 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile boolean complete;
 
   /**
-   * A latch on which the task's thread waits for the next piece of data; the latch is open at all
-   * other times. The thread that releases the latch holds the task's monitor. Once the latch is
-   * released, the task's thread owns the buffer again.
+   * The latch on which the task's thread waits for the next piece of data from the initiator. The
+   * latch is open whenever no data is expected. A thread must hold the task's monitor to open the
+   * latch. Once the latch is open, the task's thread owns the buffer again.
    */
   private volatile CountDownLatch dataArrived = new CountDownLatch(0);
 
@@ -199,7 +205,10 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     return received;
   }
 
-  /** Records the memory that is charged to this task, and releases the previous charge. */
+  /**
+   * Records how much payload memory this task now holds, and returns any memory that it held before
+   * to the limiter.
+   */
   void holds(PayloadMemoryLimiter.Share share, int bytes) {
     if (budget != null) {
       budget.give(held);
@@ -231,7 +240,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     return true;
   }
 
-  /** Returns whether the buffer can hold all the data that the current piece needs. */
+  /** Returns whether the buffer is large enough for the command's current piece of data. */
   boolean hasRoom() {
     return data != null && data.limit() == wanted;
   }
@@ -456,7 +465,10 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     dataArrived.countDown();
   }
 
-  /** Abandons the remaining pieces of the command, whatever its result was. */
+  /**
+   * Aborts the parts of the command that have not been executed yet, regardless of the result so
+   * far.
+   */
   void abandonRemainder() throws InterruptedException, TimeoutException {
     boolean _ = command.abort();
   }

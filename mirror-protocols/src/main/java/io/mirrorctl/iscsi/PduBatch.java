@@ -45,8 +45,8 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
   private @Nullable IscsiTask unfinished;
 
   /**
-   * Whether the batch is sending the final piece of data for the command in progress. The command's
-   * response follows its last data.
+   * Whether the data that is being sent is the last data of the current command. If so, the
+   * command's response is sent next.
    */
   private boolean ends;
 
@@ -212,7 +212,10 @@ final class PduBatch implements OutgoingMessageQueue.BatchEncoder<IscsiMessage> 
     segments();
   }
 
-  /** Adds as much of the unfinished command's data as fits. */
+  /**
+   * Adds Data-In PDUs for the partly sent command, until all its data has been added or the batch
+   * is full.
+   */
   private void segments() {
     IscsiTask task = unfinished;
     int all = task.returned();

@@ -10,9 +10,9 @@ import java.util.ArrayDeque;
  * The memory budget for the data buffers of one iSCSI session. Commands receive memory in the order
  * in which they request it. The reader thread never waits for memory, because it must keep reading
  * data for commands that already have buffers. Unsolicited data needs a buffer immediately, and
- * therefore has its own budget. Commands with little data never wait for memory. Exempting small
- * commands prevents a deadlock: other commands may hold all the memory until a small SCSI
- * reservation command has taken effect.
+ * therefore has its own budget. Commands with little data never wait for memory. If small commands
+ * had to wait, a SCSI reservation command could deadlock with other commands that hold all the
+ * memory and are waiting for it.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -31,7 +31,10 @@ final class SessionMemoryBudget {
   @GuardedBy("this")
   private final ArrayDeque<Waiting> waiting = new ArrayDeque<>();
 
-  /** Whether the first waiting task has already queued its request for memory. */
+  /**
+   * Whether the task at the head of the queue has already requested its memory and is waiting for
+   * the grant.
+   */
   @GuardedBy("this")
   private boolean inTurn;
 

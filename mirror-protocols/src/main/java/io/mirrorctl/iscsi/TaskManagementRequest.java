@@ -75,12 +75,15 @@ final class TaskManagementRequest implements IscsiMessage {
     return response;
   }
 
-  /** Returns whether the function ends all sessions of the target. */
+  /** Returns whether this task management request ends all sessions of the target. */
   boolean endsSessions() {
     return function == TARGET_COLD_RESET && response == DONE;
   }
 
-  /** Returns whether the function aborts the given command of the same initiator. */
+  /**
+   * Returns whether this task management request aborts the given command, which comes from the
+   * same initiator.
+   */
   boolean concerns(IscsiTask task) {
     return switch (function) {
       case ABORT_TASK -> task.tag() == referencedTag;

@@ -50,8 +50,8 @@ final class TextRequestHandler {
   }
 
   /**
-   * Returns the maximum number of data bytes that the initiator accepts in one PDU. The limit
-   * already applies to the current response.
+   * Returns the maximum number of data bytes that the initiator accepts in one PDU. If a text
+   * request changes the limit, the new value already applies to the response to that request.
    */
   int segmentToInitiator() {
     return segmentToInitiator;

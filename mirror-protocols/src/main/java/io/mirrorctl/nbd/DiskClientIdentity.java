@@ -68,8 +68,8 @@ public sealed interface DiskClientIdentity {
   }
 
   /**
-   * Returns whether both identities belong to the same client. The comparison is needed because a
-   * client may resend a request on a different connection.
+   * Returns whether both identities belong to the same client. The server must recognize a client
+   * across connections, because the client may resend a request on a different one.
    */
   default boolean isSameAs(DiskClientIdentity other) {
     return switch (this) {

@@ -9,8 +9,8 @@ import java.util.function.Predicate;
 
 /**
  * A lock that gives one attached client at a time access to an array. The lock applies across all
- * nodes. The lock also remembers the last client, because a reconnecting client would rely on stale
- * data if another client had written in the meantime.
+ * nodes. The lock also remembers which client held it last. A reconnecting client needs this
+ * information, because its view of the data is stale if another client has written in the meantime.
  *
  * <p>Threading: one call at a time.
  */
@@ -49,9 +49,9 @@ public interface ExclusiveClientAttachLock {
     public static final Claim NONE = new Claim(new Client(NO_CLIENT_ID, ""), 0);
 
     /**
-     * A placeholder claim for an array whose last client is recorded elsewhere. If an array has
-     * this placeholder, other clients may have written to it while a reconnecting client was
-     * disconnected.
+     * A placeholder claim that means that the array's last client is recorded in the cluster rather
+     * than on this node. With only this claim, the node cannot rule out that another client has
+     * written to the array in the meantime.
      */
     public static final Claim ELSEWHERE = new Claim(new Client(new UUID(0, 1), "another host"), -1);
 
@@ -146,8 +146,8 @@ public interface ExclusiveClientAttachLock {
   }
 
   /**
-   * Returns a lock like {@link #ofThisProcess()}, except that the caller stores and supplies the
-   * last claim.
+   * Returns a lock like {@link #ofThisProcess()}, but lets the caller store the record of which
+   * client last held the array (the claim).
    *
    * @param before the most recent claim
    * @param keep stores each new claim. The lock calls this function before it admits a client and

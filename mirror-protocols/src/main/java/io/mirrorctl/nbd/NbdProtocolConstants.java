@@ -31,7 +31,7 @@ public final class NbdProtocolConstants {
   /** Second word from a newstyle server, and the start of each option: "IHAVEOPT". */
   public static final long OPTION_MAGIC = 0x49484156454F5054L;
 
-  /** Second word from an oldstyle server. */
+  /** The second magic number in the greeting of a server that uses oldstyle negotiation. */
   public static final long OLDSTYLE_MAGIC = 0x00420281861253L;
 
   public static final long OPTION_REPLY_MAGIC = 0x0003e889045565a9L;
@@ -134,24 +134,24 @@ public final class NbdProtocolConstants {
   public static final int OPT_CLAIM = 0x4d52_0003;
 
   /**
-   * A private option that requests exclusive access to an array on a node. The access excludes all
-   * other clients that use this option. The option data is the same as for {@link #OPT_CLAIM}, and
-   * the client is always a writer.
+   * A private option with which a client requests exclusive access to an array on a node. While one
+   * client has this access, no other client can obtain it. The option data is the same as for
+   * {@link #OPT_CLAIM}, and the client is always a writer.
    */
   public static final int OPT_ATTACH = 0x4d52_0004;
 
   /**
-   * A private option that assigns the connection to a {@link SessionId session} of the client's
-   * device and ends the earlier sessions of that device. Valid only after {@link #OPT_IDENTIFY} or
-   * {@link #OPT_CLAIM}.
+   * A private option with which the client states which {@link SessionId session} this connection
+   * belongs to. The server then ends all earlier sessions of the same client device. Valid only
+   * after {@link #OPT_IDENTIFY} or {@link #OPT_CLAIM}.
    */
   public static final int OPT_SESSION = 0x4d52_0005;
 
   /**
-   * A private option with which a node terminates a {@link SessionId session} of a node in its
-   * cluster. The option also terminates the earlier sessions of the same device. The server
-   * acknowledges the option once the disk has completed all requests of the terminated sessions.
-   * The option is valid only after {@link #OPT_IDENTIFY}.
+   * A private option that lets a node terminate a {@link SessionId session} belonging to any node
+   * of its cluster. The server also terminates all earlier sessions that the same client device
+   * opened. The server acknowledges the option once the disk has completed all requests of the
+   * terminated sessions. The option is valid only after {@link #OPT_IDENTIFY}.
    */
   public static final int OPT_CUT = 0x4d52_0006;
 
@@ -163,10 +163,10 @@ public final class NbdProtocolConstants {
   public static final int OPT_CHECK_PATH = 0x4d52_0007;
 
   /**
-   * A private option that polls a disk server for a planned shutdown. The option's data is the
-   * client's 32-bit vote on the shutdown, as defined by {@link ShutdownVoteCodec}. The server
-   * replies with {@link #REP_ERR_SHUTDOWN} as soon as it wants to exit. If no shutdown is planned,
-   * the server acknowledges the option after two seconds.
+   * A private option with which a client asks whether a disk server plans to shut down. The
+   * option's data is a 32-bit vote that says whether the client still needs the disk; see {@link
+   * ShutdownVoteCodec}. The server replies with {@link #REP_ERR_SHUTDOWN} as soon as it wants to
+   * exit. If no shutdown is planned, the server acknowledges the option after two seconds.
    */
   public static final int OPT_POLL_SHUTDOWN = 0x4d52_0008;
 

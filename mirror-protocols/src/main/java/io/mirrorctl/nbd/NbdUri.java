@@ -40,7 +40,10 @@ public record NbdUri(
 
   private static final Set<String> SCHEMES = Set.of("nbd", "nbds", "nbd+unix", "nbds+unix");
 
-  /** Creates a URI without the {@code x-multi-conn} assertion. */
+  /**
+   * Creates a URI without the {@code x-multi-conn} parameter, which would declare that all
+   * connections see the same data.
+   */
   public NbdUri(boolean tls, Endpoint address, String export, Optional<String> tlsHostname) {
     this(tls, address, export, tlsHostname, false);
   }

@@ -39,8 +39,8 @@ public final class ConnectionThreadPool<T> {
   /** The work that the pool's threads perform. None of these methods may throw. */
   public interface Worker<T> {
     /**
-     * Waits for the next unit of work. Returns null if there will be no more work and no thread
-     * needs to keep reading.
+     * Waits for the next unit of work. Returns null when the work has ended and the pool can stop
+     * reading from the socket.
      */
     @Nullable T next();
 
@@ -50,17 +50,17 @@ public final class ConnectionThreadPool<T> {
     void execute(T work);
 
     /**
-     * Returns whether the pool should let a reader outside the pool take over reading the socket
-     * (the reader role). The pool calls this method before it notifies the external reader. The
-     * call runs on the thread that has the reader role.
+     * Returns whether a thread outside the pool should take over reading from the socket. The pool
+     * calls this method before it notifies the outside thread. The call runs on the pool thread
+     * that is currently reading from the socket.
      */
     default boolean lendsRole() {
       return false;
     }
 
     /**
-     * Called after a reader outside the pool has temporarily taken over reading. By the time of
-     * this call, the previous reader thread has left the pool. A call to {@link #resumeReading}
+     * Called when a thread outside the pool has temporarily taken over reading from the connection.
+     * The pool thread that was reading has already left the pool. A call to {@link #resumeReading}
      * must follow.
      */
     default void lent() {}
@@ -69,8 +69,8 @@ public final class ConnectionThreadPool<T> {
     default void relieved() {}
 
     /**
-     * Called when the pool's last thread has exited. Threads that are running a task in {@link
-     * #apart} are not counted.
+     * Called when the pool's last thread has exited. This callback does not wait for tasks that
+     * were started with {@link #apart}.
      */
     void over();
   }
@@ -85,10 +85,7 @@ public final class ConnectionThreadPool<T> {
 
   private final AtomicBoolean roleFree = new AtomicBoolean();
 
-  /**
-   * The number of times that a thread has become the connection's reader. Each new reader
-   * increments the count.
-   */
+  /** A counter that is incremented each time a thread takes over reading from the connection. */
   private final AtomicInteger turns = new AtomicInteger();
 
   private int turnsLastSeen;
@@ -104,8 +101,8 @@ public final class ConnectionThreadPool<T> {
   private int size;
 
   /**
-   * The number of threads that are running a task in {@link #apart}. The pool can terminate without
-   * waiting for these threads.
+   * The number of threads that are running a task that may block forever; see {@link #apart}. The
+   * pool can terminate without waiting for these threads.
    */
   private int apart;
 
@@ -159,9 +156,9 @@ public final class ConnectionThreadPool<T> {
   }
 
   /**
-   * Wakes a thread if no thread has been reading requests since the previous call to this method.
-   * If no thread takes the reader role, all threads are busy with their requests. A single thread
-   * calls this method periodically.
+   * Wakes a thread to read requests if none has read since the previous call to this method.
+   * Reading stalls when all threads are busy executing their requests. A single thread calls this
+   * method periodically.
    */
   public void wakeReaderIfStalled() {
     int now = turns.get();

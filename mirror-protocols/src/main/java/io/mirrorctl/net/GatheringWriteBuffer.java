@@ -97,8 +97,8 @@ public final class GatheringWriteBuffer implements Closeable {
   }
 
   /**
-   * Adds the newly staged bytes to the gathering write as one buffer. Bytes are new if they were
-   * staged after the previous call to this method.
+   * Appends the new bytes in the staging buffer to the list of buffers for the next write. The new
+   * bytes are those staged since the previous call, and they form a single entry in the list.
    */
   private void closeStaged() {
     int end = staging.position();

@@ -17,8 +17,9 @@ final class InFlightRequestCounter {
   private final AtomicInteger inFlight = new AtomicInteger();
 
   /**
-   * The number of requests in flight that have no reply yet. This count is separate from {@code
-   * inFlight} because the client's next request may arrive before {@code inFlight} is decremented.
+   * The number of requests in flight that have no reply yet. The counter {@code inFlight} cannot
+   * serve this purpose, because a client may receive a reply and send its next request before that
+   * counter is decremented.
    */
   private final AtomicInteger executing = new AtomicInteger();
 

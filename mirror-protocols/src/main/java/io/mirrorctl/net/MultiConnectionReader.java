@@ -65,8 +65,9 @@ public final class MultiConnectionReader
   private static final long HELP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /**
-   * How long the reader stays cautious after a disk has blocked a submission. During this period,
-   * the reading thread wakes another thread to continue reading before it submits a batch.
+   * How long the reader expects disks to block again after one has blocked while a batch was
+   * submitted. During this period, a thread that is about to submit a batch first wakes another
+   * thread to take over reading.
    */
   private static final long CAUTION_NANOS = TimeUnit.SECONDS.toNanos(1);
 
@@ -85,13 +86,13 @@ public final class MultiConnectionReader
   private enum State {
     /** The connection's own thread reads. */
     AWAY,
-    /** No thread reads until data arrives. */
+    /** The connection is waiting for data, and no thread is reading from it. */
     WAITING,
     /** A thread of the shared reader is reading. */
     READING,
     /**
-     * A thread of the shared reader is reading from the connection. When the read ends, the
-     * connection's dedicated thread takes over.
+     * The shared reader is still reading from the connection, and will then hand the connection
+     * back to its dedicated thread.
      */
     RECALLED
   }
@@ -104,9 +105,9 @@ public final class MultiConnectionReader
   private final ReusableIoBatchPool batches = new ReusableIoBatchPool();
 
   /**
-   * A submitted batch that still has undelivered I/O completions. The next thread that reads
-   * requests delivers the batch's remaining completions. If no other thread takes over reading, the
-   * thread that set this field delivers the completions itself.
+   * A submitted batch whose I/O completions have not all been delivered yet. The next thread that
+   * reads requests delivers the batch's remaining completions. If no other thread starts reading,
+   * the thread that submitted the batch delivers them itself.
    */
   private final AtomicReference<@Nullable Batch> incompleteBatch = new AtomicReference<>();
 
@@ -132,8 +133,8 @@ public final class MultiConnectionReader
   private long helped;
 
   /**
-   * The ticker time at which a disk last blocked the submitting thread. A disk that has blocked one
-   * submission is likely to block another.
+   * The ticker time when submitting a request to a disk last blocked. If one submission has
+   * blocked, the next one is likely to block too.
    */
   private volatile long lastBlockedNanos;
 
@@ -219,8 +220,8 @@ public final class MultiConnectionReader
     private volatile @Nullable SelectionKey key;
 
     /**
-     * The last counting interval in which the {@link BusyConnectionCounter} counted this connection
-     * as busy. Only the reading thread uses this field.
+     * The most recent interval in which this connection was counted as busy; see {@link
+     * BusyConnectionCounter}. Only the reading thread uses this field.
      */
     private int counted;
 
@@ -291,8 +292,8 @@ public final class MultiConnectionReader
     }
 
     /**
-     * Reads the connection's next request if the request can join the current batch. If the request
-     * cannot join, this method returns false and the connection is read later.
+     * Reads the connection's next request into the current batch. If the batch is full or belongs
+     * to another device, this method returns false and the connection is read later.
      */
     private boolean read(Batch batch) {
       if (reading != null && !(reading.equals(device) && batch.hasRoom())) {
@@ -438,7 +439,7 @@ public final class MultiConnectionReader
     }
   }
 
-  /** Returns every connection to its own thread. */
+  /** Stops this shared reader, so that each connection is served by its own thread again. */
   @Override
   public void close() {
     if (closed.getAndSet(true)) {
@@ -480,7 +481,7 @@ public final class MultiConnectionReader
     private long began;
 
     /**
-     * Records a request of a connection.
+     * Counts a connection as busy in the current interval, because it has received a request.
      *
      * @param before the value that this method returned for the connection's previous request;
      *     initially 0
@@ -499,8 +500,8 @@ public final class MultiConnectionReader
     }
 
     /**
-     * Starts a new interval when one is due. Called periodically by a single thread, with the
-     * ticker time in nanoseconds.
+     * Starts a new interval for counting busy connections, if the current interval has elapsed.
+     * Called periodically by a single thread, with the ticker time in nanoseconds.
      */
     void tick(long now) {
       if (now - began >= INTERVAL_NANOS) {

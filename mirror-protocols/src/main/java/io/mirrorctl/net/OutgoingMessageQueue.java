@@ -9,14 +9,15 @@ import java.util.concurrent.locks.ReentrantLock;
 /**
  * The queue of outgoing messages of a connection. If a thread submits a reply and no other thread
  * is writing, the submitting thread becomes the writer. The writer also sends the replies that
- * other threads submit in the meantime, and combines many replies into one write. A thread that
- * finds an active writer queues its reply and continues.
+ * other threads submit in the meantime, and combines many replies into one write. If another thread
+ * is already writing, the submitting thread only queues its reply.
  *
- * <p>Some writers must not block, because their threads have other connections to serve. A
- * non-blocking writer passes the writer role to another thread if a write would block or if there
- * is a lot of data to send.
+ * <p>Some writers must not block, because their threads have other connections to serve. A writer
+ * that must not block lets another thread take over when a write would block or there is a lot of
+ * data to send.
  *
- * <p>Threading: thread-safe. Only {@link #send} blocks, and only in the writer.
+ * <p>Threading: thread-safe. Only {@link #send} can block, and only if the calling thread becomes
+ * the writer.
  */
 public final class OutgoingMessageQueue<R> {
 
@@ -56,8 +57,8 @@ public final class OutgoingMessageQueue<R> {
     void gone(R reply);
 
     /**
-     * Called before and after each write. In the call before a write, {@code bytes} is the number
-     * of bytes to send. In the call after a write, {@code bytes} is 0.
+     * Called before and after each write. The argument is the number of bytes about to be sent, or
+     * 0 once the write has ended.
      */
     void writing(long bytes);
 
@@ -134,10 +135,9 @@ public final class OutgoingMessageQueue<R> {
   }
 
   /**
-   * Closes the queue and releases the encoder. If a writer is active, that writer releases the
-   * encoder when it finishes. By the time this method is called, the queue no longer contains
-   * replies to requests. The queue drops any other messages that it contains, and any messages that
-   * are added later.
+   * Closes the queue and releases the encoder. If a thread is still writing, that thread releases
+   * the encoder when it finishes. All replies to requests must already have left the queue. Any
+   * other messages are dropped, including those that are added after this call.
    */
   public void close() {
     boolean idle;

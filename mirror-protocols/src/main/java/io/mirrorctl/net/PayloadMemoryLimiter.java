@@ -52,7 +52,7 @@ public final class PayloadMemoryLimiter {
     this.share = share;
   }
 
-  /** Creates the share of a new connection. */
+  /** Creates the object that tracks a new connection's share of the memory budget. */
   public Share share() {
     return new Share();
   }
@@ -85,7 +85,7 @@ public final class PayloadMemoryLimiter {
     private final AtomicLong held = new AtomicLong();
 
     /**
-     * The number of this connection's bytes that were granted under the guaranteed minimum ({@link
+     * The number of bytes that this connection holds under its guaranteed minimum allowance ({@link
      * #FLOOR}).
      */
     private final AtomicLong floorHeld = new AtomicLong();

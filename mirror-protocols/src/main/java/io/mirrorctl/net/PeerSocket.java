@@ -35,9 +35,9 @@ import org.jspecify.annotations.Nullable;
  */
 public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /**
-   * How long a remote peer may be silent and still count as alive. After a silent connection
-   * failure, a client takes longer than this limit to reconnect, because it first waits for a reply
-   * or a timeout.
+   * How long a remote peer may be silent and still count as alive. If a connection fails unnoticed,
+   * the client first waits for a reply or a timeout, so this limit has passed by the time it
+   * reconnects.
    */
   private static final long SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -61,14 +61,14 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private static final int MAX_RETRANSMISSIONS = 4;
 
   /**
-   * The number of reads between two attempts to read without waiting. The reader makes these
-   * attempts even if {@link #setWaitBeforeRead} is enabled.
+   * How often, counted in reads, the reader tries the socket immediately instead of first waiting
+   * for data. This interval matters when {@link #setWaitBeforeRead} is enabled.
    */
   private static final int TRY_EVERY = 8;
 
   /**
-   * The duration below which a wait counts as immediate, meaning that data was already available. A
-   * thread that actually goes to sleep needs more than this duration to wake up.
+   * The threshold below which a wait for data is assumed to have found the data already there. A
+   * thread that really goes to sleep takes longer than this to wake up.
    */
   private static final long IMMEDIATE_NANOS = 5_000;
 
@@ -83,7 +83,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private volatile @Nullable Selector writable;
 
   /**
-   * The latest ticker time at which the peer's side of the connection is known to have been open.
+   * The last time at which the peer was known to still have the connection open, as a ticker
+   * reading.
    */
   private volatile long knownOpen;
 
@@ -158,9 +159,9 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Sets whether to wait for data before reading from a socket that is probably empty. If the
-   * socket is empty, waiting before the read saves a system call. Even with waiting enabled, the
-   * reader occasionally tries an immediate read.
+   * Sets whether the reader waits for data before it reads from a socket that is probably empty.
+   * Waiting first saves the system call for a read that would return nothing. Even with this
+   * setting, the reader occasionally tries to read without waiting.
    */
   public void setWaitBeforeRead(boolean value) {
     waitsBeforeRead = value;
@@ -204,10 +205,9 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Returns whether the peer's side of the connection was certainly still open at the given time. A
-   * later read proves that the connection was open if the read finds neither data nor the end of
-   * the stream. The connection was also open if a later read emptied the socket and more data
-   * arrived afterwards.
+   * Returns whether the peer's side of the connection was certainly still open at the given time.
+   * The proof is a read after that time that found the socket empty but not closed. Alternatively,
+   * a read after that time drained the socket, and the peer then sent more data.
    *
    * @param time the ticker time in nanoseconds
    */

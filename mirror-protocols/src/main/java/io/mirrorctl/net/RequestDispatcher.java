@@ -13,18 +13,19 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A dispatcher that reads the requests of one connection, executes them, and sends their replies in
- * any order. Requests that have already arrived are started together in one {@link Batch}. Requests
- * that have to block run on {@link ConnectionThreadPool}.
+ * any order. Requests that have already arrived are started together in one {@link Batch}. A
+ * request that has to block is executed by a thread of the {@link ConnectionThreadPool}.
  *
  * <p>A dispatcher ends by being either aborted or drained. The dispatcher is aborted (<em>cut</em>)
  * if the peer has disconnected, has violated the protocol or has timed out. An aborted dispatcher
  * closes the socket, abandons the requests that have not started, and waits for the requests in
  * flight on a device. The dispatcher is <em>drained</em> if the peer asks to disconnect, or if the
- * peer's resource is removed. Before a draining dispatcher ends, it completes and answers every
- * request that it has read.
+ * resource that the peer uses is removed. Before a draining dispatcher ends, it completes and
+ * answers every request that it has read.
  *
- * <p>Threading: {@link #serve} is called once. That call returns when the dispatcher no longer
- * needs the calling thread, possibly before the dispatcher ends. The other methods are thread-safe.
+ * <p>Threading: {@link #serve} is called once. The {@code serve} method returns as soon as the
+ * dispatcher no longer needs the calling thread, which may be before the dispatcher ends. The other
+ * methods are thread-safe.
  *
  * @param <Q> the type of a request
  * @param <R> the type of a reply or other message to the peer
@@ -124,8 +125,8 @@ public final class RequestDispatcher<Q, R>
 
   /**
    * A unit of work that a thread executes after it has stopped reading from the connection. The
-   * work is either a batch or a single request. A batch and a single request are never combined,
-   * because the batch may block the thread and delay the request.
+   * work is either a batch or a single request. One unit never contains both, because submitting
+   * the batch may block and would then delay the single request.
    *
    * @param batch requests that start when the batch is submitted
    * @param request a request to execute
@@ -135,8 +136,9 @@ public final class RequestDispatcher<Q, R>
   public record Work<Q>(@Nullable Batch batch, @Nullable Q request, boolean lone) {}
 
   /**
-   * The minimum number of requests that a connection's own thread reads before it hands reading
-   * back to the shared reader. Switching threads costs more than handling several requests.
+   * The minimum number of requests that a connection reads on its own thread before it returns to
+   * the shared reader thread. The minimum exists because one switch between threads costs more than
+   * handling several requests.
    */
   private static final int REQUESTS_BEFORE_LENDING = 32;
 
@@ -178,9 +180,9 @@ public final class RequestDispatcher<Q, R>
   private boolean lone;
 
   /**
-   * The number of requests that the connection's own thread must still read before it may hand
-   * reading back to the shared reader. Only the thread that is currently reading accesses this
-   * field.
+   * The number of requests that this connection must still read on its own thread. Only when the
+   * count reaches zero may the shared reader thread take the connection over again. Only the thread
+   * that is currently reading accesses this field.
    */
   private int stay;
 
@@ -349,8 +351,8 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Starts the next request if it has already arrived. Returns false if the connection needs a
-   * thread that can block.
+   * Starts the next request if it has already arrived. Returns false if serving the connection may
+   * now block, so that another thread has to take over.
    */
   private boolean beginLone(Batch batch) {
     Q request = read(true);
@@ -377,8 +379,8 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Adds further requests that have already arrived to the batch. Stops at the first request that
-   * cannot join the batch.
+   * Fills the batch with further requests that have already arrived. Stops at the first request
+   * that cannot join the batch.
    */
   private void startMore(Batch batch) {
     Q request;
@@ -389,7 +391,8 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Returns whether the request that was just read is likely to be answered before another arrives.
+   * Returns whether the reply to the current request will probably be sent before the next request
+   * arrives.
    */
   private boolean isLone() {
     PeerSocket line = transport.line();
@@ -461,9 +464,9 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Counts a request as in flight, and then checks whether the dispatcher is ending. Counting
-   * before checking prevents a race with a thread that is ending the dispatcher. Either the ending
-   * thread sees the request, or this method sees that the dispatcher is ending.
+   * Counts a request as in flight, and then checks whether the dispatcher is shutting down. The
+   * request is counted first to prevent a race with a concurrent shutdown. Either the thread that
+   * shuts the dispatcher down sees the request, or this method sees the shutdown.
    */
   private @Nullable Q begin(Q request) {
     tally.begun();

@@ -6,8 +6,8 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A cache that holds one empty I/O batch for reuse by any thread. A thread that blocks while
- * submitting a batch does not share the batch with other threads.
+ * A cache that holds one empty I/O batch for reuse by any thread. A thread has exclusive use of the
+ * batch that it takes, even if it blocks while submitting the batch.
  *
  * <p>Threading: thread-safe.
  */

@@ -23,7 +23,7 @@ public record ServerConnectionSettings(
     int requests,
     Duration stallLimit) {
 
-  /** Creates resources without a shared reader. */
+  /** Creates settings in which connections do not share a reader. */
   public ServerConnectionSettings(
       Env env,
       ConnectionWatchdog watch,

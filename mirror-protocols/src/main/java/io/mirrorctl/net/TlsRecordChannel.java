@@ -52,7 +52,7 @@ final class TlsRecordChannel implements ByteChannel {
   /** Guards the {@code leaving} buffer. No thread holds this lock when it waits for the peer. */
   private final ReentrantLock lock = new ReentrantLock();
 
-  /** Written data that is queued behind the data being sent. */
+  /** The outgoing data that is waiting until the previous buffer has been sent. */
   private ByteBuffer leaving = ByteBuffer.allocateDirect(BUFFER_BYTES);
 
   TlsRecordChannel(PeerSocket line) {
@@ -150,8 +150,9 @@ final class TlsRecordChannel implements ByteChannel {
   }
 
   /**
-   * Writes data. This method never blocks once {@link #handshakeComplete} is set. The method must
-   * not block, because the reading thread also calls it to send the automatic responses of TLS.
+   * Writes data. This method never blocks once {@link #handshakeComplete} is set. Blocking would
+   * stall the reading thread, which calls this method whenever the TLS layer replies to the peer
+   * automatically.
    */
   @Override
   public int write(ByteBuffer from) throws IOException {

@@ -30,8 +30,8 @@ public final class TlsStream extends BlockingByteStream {
   private int maxBatchBytes = TlsRecordChannel.BUFFER_BYTES - SPARE_BYTES;
 
   /**
-   * Whether the last read filled its destination buffer. The TLS layer can hold leftover data from
-   * a record only if the buffer was filled.
+   * Whether the last read filled its destination buffer. Only after a read that filled the buffer
+   * can the TLS layer still hold unread data from a record.
    */
   private boolean wasFull;
 
@@ -65,8 +65,8 @@ public final class TlsStream extends BlockingByteStream {
   }
 
   /**
-   * Configures the TLS library to use heap buffers. The library frees direct buffers automatically,
-   * and could free a buffer that is still in use elsewhere.
+   * Configures the TLS library to use heap buffers. Direct buffers would be unsafe, because the
+   * library frees them automatically, even if other code still uses them.
    */
   private static <T extends TlsChannelBuilder<T>> T onHeap(T builder) {
     return builder

@@ -8,9 +8,9 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A command that this head forwards to another head, because the other head holds the locks on the
- * command's block ranges. A command that is forwarded for this reason is called a visit. If the
- * other head does not complete the command, this head executes the command itself. The range locks
- * ensure that any unfinished work on the other head is ordered before the local execution.
+ * command's block ranges. The code calls this kind of forwarded command a visit. If the other head
+ * does not complete the command, this head executes the command itself. The range locks ensure that
+ * the local execution starts only after any unfinished work on the other head.
  */
 final class CommandForwardedToRangeOwner extends ForwardedScsiCommand {
   private final ScsiTask task;
@@ -45,8 +45,8 @@ final class CommandForwardedToRangeOwner extends ForwardedScsiCommand {
   public void onCapacityReported(long blocks) {}
 
   /**
-   * Ends the command. This head must record a completed write as unflushed, because the initiator
-   * sends its flushes to this head.
+   * Ends the command. Although another head executed the write, this head must record it as
+   * unflushed, because the initiator will send its flush here.
    */
   @Override
   public void ended(@Nullable ScsiResult result) {

@@ -26,17 +26,18 @@ final class DefaultNexus implements Nexus {
   /** The per-unit state of this nexus, for each unit that it has used. */
   private final Map<LogicalUnit, LunNexusState> used = new ConcurrentHashMap<>();
 
-  /** Commands to units that do not exist. */
+  /** The tasks for commands that address a nonexistent logical unit. */
   private final TaskSet strays = new TaskSet();
 
-  /** Identifies the head that owns the session. */
+  /** Indicates whether a session belongs to this head or to another one. */
   enum Kind {
     OWN,
     /** A session of another head; see {@link ForwardedInitiatorSession}. */
     GUEST,
     /**
-     * A session that belongs to another head and has already written through this head. The
-     * session's writes used an earlier {@link ForwardedInitiatorSession}, which no longer exists.
+     * A session that belongs to another head and has already written through this head. Those
+     * earlier writes arrived through a previous {@link ForwardedInitiatorSession}, which no longer
+     * exists.
      */
     KNOWN_GUEST
   }

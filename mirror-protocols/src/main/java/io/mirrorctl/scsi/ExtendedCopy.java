@@ -230,9 +230,9 @@ final class ExtendedCopy {
 
   /**
    * The source and destination units of a copy, which may be the same unit. The copy proceeds in
-   * pieces. During each piece, the LUN records of both units are locked against changes. To avoid
-   * deadlock, all commands lock LUN records in the same order. Each piece needs read access
-   * according to the source's record, and write access according to the destination's record.
+   * pieces. While a piece is being copied, the LUN records of both units are locked against
+   * changes. To avoid deadlock, all commands lock LUN records in the same order. A piece is copied
+   * only if the source's LUN record allows reading and the destination's LUN record allows writing.
    */
   private static final class CopyUnits {
     /**

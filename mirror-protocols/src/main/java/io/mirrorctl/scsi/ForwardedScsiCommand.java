@@ -34,8 +34,8 @@ class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand
   }
 
   /**
-   * Forwards the command to the master and waits for the result. Returns null if the initiator must
-   * confirm again that it is still waiting for the command.
+   * Forwards the command to the master and waits for the result. Returns null if this head first
+   * has to check again that the initiator is still waiting for the command.
    */
   final @Nullable ScsiResult execute(LunMasterCommandForwarder master)
       throws ScsiStatusException, IOException {
@@ -53,8 +53,9 @@ class ForwardedScsiCommand implements LunMasterCommandForwarder.ForwardedCommand
   }
 
   /**
-   * Returns whether the initiator is still waiting for the command. This check does not mark the
-   * command as started, because the master performs the final check before it modifies data.
+   * Returns whether the initiator is still waiting for the command. This check is only preliminary
+   * and does not mark the command as started. The master head makes the final check just before it
+   * modifies data.
    */
   private boolean isStillAwaited() {
     return !modifies() || (!isAborted() && task.mayForward() && countsFor() > 0);

@@ -63,7 +63,10 @@ public final class LogicalUnit {
   private final UnflushedLosses losses;
   private final SplitWriteRangeLock longWrites;
 
-  /** The LUN record's version after the most recent change that may have aborted commands. */
+  /**
+   * The version of the LUN record that resulted from the last change that may have aborted
+   * commands.
+   */
   private volatile long lastAbort;
 
   /** Creates a unit that is served by a single head. */
@@ -160,8 +163,8 @@ public final class LogicalUnit {
 
   /**
    * Returns whether the change is a reset that another head executed. After a reset on another
-   * head, this head still has to abort the commands of the given nexus. This head does not abort
-   * forwarded commands, because the head that forwarded them does so.
+   * head, this head still has to abort the commands of the given nexus. The result is false for a
+   * nexus of another head, because each head aborts the commands that it has forwarded.
    */
   private static boolean isResetElsewhere(LunRecord.Change change, DefaultNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET
@@ -170,9 +173,9 @@ public final class LogicalUnit {
   }
 
   /**
-   * Returns whether commands may have been aborted since the given version of the LUN record. A
-   * version higher than the current one must come from an earlier record that was lost, so it also
-   * yields true.
+   * Returns whether commands may have been aborted since the given version of the LUN record. The
+   * result is also true if the given version is higher than the current one, which means that the
+   * earlier record was lost.
    */
   boolean hasAbortedSince(long version, LunRecord now) {
     return version < now.version() ? version < lastAbort : version > now.version();

@@ -38,8 +38,8 @@ public interface LunMasterCommandForwarder {
     @Nullable ByteBuffer data();
 
     /**
-     * Returns the maximum number of bytes that the command returns, or 0 if it returns little or no
-     * data.
+     * Returns the maximum number of bytes that the command sends to the initiator, or 0 if it sends
+     * little or no data.
      */
     int gives();
 
@@ -63,18 +63,18 @@ public interface LunMasterCommandForwarder {
     boolean isAborted();
 
     /**
-     * Returns whether the command is a visit. A visit is a command that is forwarded to the
-     * presumed owner of its {@linkplain io.mirrorctl.core.block.SharedRanges block ranges}. The
-     * result of a visit is null if the receiving head does not own the ranges, or if the command
-     * does not succeed.
+     * Returns whether the command is forwarded to the head that is believed to own its {@linkplain
+     * io.mirrorctl.core.block.SharedRanges block ranges}. The code calls this kind of forwarded
+     * command a visit. The command's result is null if the receiving head does not own the ranges,
+     * or if the command does not succeed.
      */
     default boolean isVisit() {
       return false;
     }
 
     /**
-     * Reports that this head should now acquire the lock on the command's range instead of
-     * forwarding more commands. The other head has already executed this forwarded command.
+     * Reports that this head should stop forwarding commands for this range and acquire the range's
+     * lock itself. The other head has already executed this forwarded command.
      */
     default void takeNext() {}
 
@@ -85,8 +85,9 @@ public interface LunMasterCommandForwarder {
     void onCapacityReported(long blocks);
 
     /**
-     * Reports the result of a command that was started asynchronously. The result is as for {@link
-     * LunMasterCommandForwarder#execute}. This method is called once and must not block.
+     * Reports the result of a command that was started asynchronously. The argument has the same
+     * meaning as the return value of {@link LunMasterCommandForwarder#execute}. This method is
+     * called once and must not block.
      */
     void ended(@Nullable ScsiResult result);
 
@@ -121,8 +122,8 @@ public interface LunMasterCommandForwarder {
 
   /**
    * Signals that contact with the master was lost, so that the outcome of a forwarded command is
-   * unknown. If the forwarded command has not started yet, it never will. If the forwarded command
-   * has already locked its range at the master, newer commands wait until it finishes.
+   * unknown. A forwarded command that has not started by then will never start. If the forwarded
+   * command has already locked its range at the master, newer commands wait until it finishes.
    */
   final class LostException extends DeviceException {
     private static final long serialVersionUID = 1L;

@@ -37,8 +37,9 @@ final class LunNexusState {
   private final LostWriteReporter lost;
 
   /**
-   * The number of write-loss events that the initiator certainly knows about. A loss notification
-   * counts as received once the initiator sends another flush.
+   * How many of the device's losses of unflushed writes the initiator is certain to have learned
+   * about. The target assumes that the initiator has received a report of lost writes once the
+   * initiator sends its next flush.
    */
   private volatile long known;
 
@@ -137,9 +138,10 @@ final class LunNexusState {
   }
 
   /**
-   * A tracker for events in which a unit lost unflushed writes. When a session ends, the tracker
-   * remembers how many loss events the initiator knew about. The count must outlive the session,
-   * because the initiator still relies on its earlier writes after it reconnects.
+   * A tracker of the occasions on which a logical unit lost unflushed writes. When a session ends,
+   * the tracker remembers how many of these losses were reported to its initiator. The count must
+   * outlive the session, because the initiator still relies on its earlier writes after it
+   * reconnects.
    *
    * <p>Threading: safe to call from any thread.
    */
@@ -154,7 +156,7 @@ final class LunNexusState {
 
     private final BlockDevice device;
 
-    /** The number of times that the device had already lost writes when the unit was created. */
+    /** The device's count of write-loss events at the time when the logical unit was created. */
     private final long first;
 
     /** The departed initiators, with the most recent departure last. */
@@ -167,8 +169,8 @@ final class LunNexusState {
     }
 
     /**
-     * Records that a nexus has ended. This method also records how many write-loss events the
-     * initiator is known to have been notified of.
+     * Records that a nexus has ended. This method also remembers how many losses of unflushed
+     * writes have certainly been reported to the initiator.
      */
     synchronized void left(Registrant who, long heard) {
       gone.putLast(who, heard);
@@ -178,7 +180,7 @@ final class LunNexusState {
     }
 
     /**
-     * Returns how many write-loss events need not be reported to the initiator of a new nexus.
+     * Returns the number of past write losses that a connecting initiator need not be notified of.
      *
      * @param hasWritten whether the initiator may have written to the unit through this head, even
      *     if this tracker has no entry for the initiator

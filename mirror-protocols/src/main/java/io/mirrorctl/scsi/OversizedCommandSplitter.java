@@ -14,8 +14,8 @@ import org.jspecify.annotations.Nullable;
  * #rest} returns the remainder.
  *
  * <p>Each piece is checked against the current LUN record, which includes the unit's reservations.
- * The command therefore ends if another initiator makes a conflicting reservation between two
- * pieces. Only the first piece reports pending unit attentions.
+ * If another initiator makes a conflicting reservation between two pieces, the remaining pieces are
+ * not executed. Only the first piece reports pending unit attentions.
  */
 final class OversizedCommandSplitter implements ScsiCommand {
   /**
@@ -28,7 +28,10 @@ final class OversizedCommandSplitter implements ScsiCommand {
   private final SplitWriteRangeLock.Range place;
   private final ScsiTaskDispatcher piece;
 
-  /** The number of blocks that remain, including those of this piece. */
+  /**
+   * The number of blocks that the oversized command still has to transfer, including the current
+   * piece.
+   */
   private final long left;
 
   /**

@@ -119,9 +119,9 @@ final class PersistentReserveOutCommands {
   }
 
   /**
-   * Returns whether two sessions connect the same initiator port and target port. A new session
-   * between the same ports implies that the earlier session has ended, even if no one has reported
-   * that yet.
+   * Returns whether two sessions connect the same initiator port and target port. Two ports can
+   * have only one session at a time, so a new session shows that the earlier one has ended, even
+   * before its end is reported.
    */
   private static boolean isSame(NexusSession holder, NexusSession session) {
     return holder.registrant().equals(session.registrant());

@@ -29,9 +29,9 @@ import java.util.concurrent.TimeUnit;
  */
 final class PortGroupStateTracker {
   /**
-   * How long a transitioning port group responds with BUSY before it reports that it is
-   * transitioning. The report is delayed because Linux marks a path as failed if the path reports
-   * the transitioning state.
+   * How long a port group in the ALUA transitioning state answers commands with BUSY instead of
+   * reporting that state. Linux marks a path as failed when the path reports the transitioning
+   * state, so the report is delayed.
    */
   private static final long INITIAL_BUSY_NANOS = TimeUnit.SECONDS.toNanos(2);
 

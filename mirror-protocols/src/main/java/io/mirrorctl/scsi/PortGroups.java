@@ -76,12 +76,12 @@ public interface PortGroups {
   }
 
   /**
-   * Returns a LUN record in which the master is the head (node) of the given port group. An
-   * initiator requests a new master with SET TARGET PORT GROUPS. After the change, {@link #by} must
-   * reflect the new master. The preferred head stays the same, because it is the operator's choice,
-   * whereas Linux sends SET TARGET PORT GROUPS at every path switch. This method is called only
-   * when no head is executing a command on the unit. The new record takes effect on all heads
-   * simultaneously.
+   * Returns a LUN record that makes the head (node) of the given port group the master. An
+   * initiator requests a new master with SET TARGET PORT GROUPS. After the change, the port groups
+   * that {@link #by} returns must show the new master. The operator's choice of preferred head is
+   * left unchanged, because Linux sends SET TARGET PORT GROUPS at every path switch and would keep
+   * overriding it. This method is called only when no head is executing a command on the unit. The
+   * new record takes effect on all heads simultaneously.
    *
    * @param group a group returned by {@link #by}
    * @return the same record if the group's head is already the master, or empty if that head cannot

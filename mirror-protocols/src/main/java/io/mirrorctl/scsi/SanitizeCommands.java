@@ -78,8 +78,8 @@ final class SanitizeCommands {
   }
 
   /**
-   * Starts a block erase. A cryptographic erase also erases the blocks, because there is no key to
-   * destroy.
+   * Starts a block erase. A cryptographic erase is performed as a block erase too, because there is
+   * no encryption key to destroy.
    */
   private static ScsiResult erase(ScsiTask task) throws ScsiStatusException {
     return begin(task, false, 1, "");

@@ -70,11 +70,11 @@ public interface ScsiCommand {
   long piece();
 
   /**
-   * Returns a command that transfers the remaining data of a long transfer, which is split into
-   * pieces. The next piece is returned only if the current one has ended with GOOD status. The
-   * initiator sees all pieces as one command. The caller must either execute the returned command
-   * or {@linkplain #abort abort the current one}. Newer overlapping writes are blocked until the
-   * caller executes the returned command or aborts the current one.
+   * Returns the command for the next piece of a long transfer that has been split into pieces. The
+   * next piece is returned only if the current one has ended with GOOD status. The initiator sees
+   * all pieces as one command. The caller must either execute the returned command or {@linkplain
+   * #abort abort the current one}. Newer overlapping writes are blocked until the caller executes
+   * the returned command or aborts the current one.
    *
    * @return null if no data remains, which is the case for nearly every command
    */
@@ -84,10 +84,10 @@ public interface ScsiCommand {
   boolean modifies();
 
   /**
-   * Attempts to execute the command on this head on behalf of another head. The attempt can succeed
-   * if this head holds the locks on the command's block ranges. After this call, the command never
-   * waits for an overlapping split write (a write that runs in pieces). Where the command would
-   * have to wait for a split write, {@link #execute} returns null.
+   * Decides whether this head executes a command that another head has forwarded to it. This head
+   * can accept the command if it holds the locks on the command's block ranges. After this call,
+   * the command never waits for an overlapping split write (a write that runs in pieces). If an
+   * overlapping write is running in pieces, {@link #execute} returns null instead of waiting.
    */
   default SharedRanges.Visit visit() {
     return SharedRanges.Visit.REFUSED;

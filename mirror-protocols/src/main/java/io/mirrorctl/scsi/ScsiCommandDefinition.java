@@ -28,8 +28,8 @@ final class ScsiCommandDefinition {
   private final int action;
 
   /**
-   * The mask of the unsupported bits in the first eight CDB bytes. The {@code unusedTail} field is
-   * the mask for CDB bytes 8 to 15.
+   * The mask of the unsupported bits in CDB bytes 0 to 7. The {@code unusedTail} field is the
+   * corresponding mask for CDB bytes 8 to 15.
    */
   private final long unusedHead;
 
@@ -53,13 +53,13 @@ final class ScsiCommandDefinition {
     Amount NONE = task -> 0;
 
     /**
-     * The size of all blocks that the CDB specifies. The size has no upper limit; see {@link
-     * OversizedCommandSplitter}.
+     * A transfer length equal to the total size of the blocks that the CDB addresses. The length
+     * has no upper limit; see {@link OversizedCommandSplitter}.
      */
     Amount BLOCKS = ScsiTask::bytes;
 
     /**
-     * Returns a strict version of the given transfer length. With a strict length, the initiator
+     * Returns the same transfer length, but marked as exact. If a length is exact, the initiator
      * must not offer more data than the command needs.
      */
     static Amount exactly(Amount amount) {
@@ -179,8 +179,8 @@ final class ScsiCommandDefinition {
   }
 
   /**
-   * Declares that the command must run on the unit's master head, because only the master has or
-   * can access the required state. Commands that access the medium do not need this declaration.
+   * Declares that the command must run on the unit's master head, because it needs state that is
+   * available only there. Commands that access the medium do not need this declaration.
    */
   ScsiCommandDefinition atMaster() {
     atMaster = true;

@@ -26,12 +26,12 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The background worker that wipes a unit for the SANITIZE command, as the LUN record specifies.
- * The worker has its own thread, because the initiator that requested the wipe may have
- * disconnected. The worker is the only user of the device during the wipe: the LUN record blocks
- * all other access, and only the master head performs the wipe. The worker flushes the wiped blocks
- * before storing the progress in the LUN record. Another head can therefore resume the wipe, and so
- * can a later incarnation of this head.
+ * The background worker that wipes a logical unit for the SANITIZE command. The LUN record
+ * specifies the wipe to perform. The worker has its own thread, because the initiator that
+ * requested the wipe may have disconnected. Nothing else uses the device during the wipe, because
+ * the LUN record blocks all other access and only the master head wipes. The worker flushes the
+ * wiped blocks before storing the progress in the LUN record. The stored progress lets another
+ * head, or a later incarnation of this head, resume the wipe.
  *
  * <p>Limits: erased blocks are deallocated and read as zeroes, but the disks may retain the old
  * data. Only an overwrite destroys the old data, and only on disks that write in place.
@@ -188,8 +188,8 @@ final class ScsiSanitizeWorker {
   }
 
   /**
-   * Wipes the next group of blocks. One call never continues past the end of the current pass over
-   * the unit. Returns the total number of blocks processed so far.
+   * Wipes the next group of blocks. A call stops at the end of the unit, even if the wipe has
+   * further passes. Returns the total number of blocks processed so far.
    */
   private long wipe(SanitizeState now)
       throws IOException, InterruptedException, ScsiStatusException {
@@ -224,8 +224,8 @@ final class ScsiSanitizeWorker {
   }
 
   /**
-   * Overwrites the copy that the device keeps of the last atomic write. The copy is stored after
-   * the device's last block, and remains there until the next atomic write.
+   * Erases the data of the last atomic write from the device's redo area. The redo area is located
+   * after the device's last block, and keeps a copy of each atomic write until the next one.
    */
   private void wipeLastAtomicWrite() throws IOException {
     int most = BlockLimits.MAX_ATOMIC_BLOCKS * LogicalUnitProperties.LARGEST_BLOCK;

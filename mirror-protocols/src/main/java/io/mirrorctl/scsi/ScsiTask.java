@@ -22,8 +22,8 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A SCSI command from one nexus, in the form that the command's handler receives. The task contains
- * the request and its data, and checks whether the LUN record allows the command. {@link
+ * A SCSI command from one nexus, as it is passed to the command's handler. The task contains the
+ * request and its data, and checks whether the LUN record allows the command. {@link
  * ScsiTaskDispatcher} executes the task.
  *
  * <p>A running task first registers with its {@link TaskSet}, so that an abort can wait for the
@@ -65,17 +65,17 @@ final class ScsiTask extends ScsiRequest {
   private boolean inside;
 
   /**
-   * Whether {@link SplitWriteRangeLock} tracks this task as a write that may have been forwarded to
-   * the master head.
+   * Whether this task is a write that may have been forwarded to the master head. {@link
+   * SplitWriteRangeLock} keeps track of forwarded writes.
    */
   private boolean forwarded;
 
-  /** The version of the LUN record under which this head last admitted the task. */
+  /** The version that the LUN record had when this head last allowed the task to run. */
   private long version;
 
   /**
-   * The version of the LUN record under which the forwarding head admitted the task. The value is 0
-   * if the task was not forwarded or the version is not known.
+   * The version that the LUN record had when another head accepted this task and forwarded it. The
+   * value is 0 if the task was not forwarded or the version is not known.
    */
   private long sentAt;
 
@@ -260,8 +260,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether a reset or a preemption may have occurred while the other head was forwarding
-   * the command.
+   * Returns whether this forwarded command may have been aborted on its way here, by a reset or a
+   * preemption.
    */
   private boolean isStale(LunRecord record) {
     return sentAt != 0 && modifies() && unit().hasAbortedSince(sentAt, record);
@@ -325,9 +325,9 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Changes the LUN record. The change happens only if the latest record still allows the command
-   * and the initiator still expects the command to execute. The change must be the command's last
-   * operation on the unit.
+   * Changes the LUN record. The change is made only if the latest record still permits the command
+   * and the initiator is still waiting for it. The command must not access the unit after this
+   * call.
    */
   LunRecord change(LunRecord.Cause cause, LunRecordAccessor.Transition to)
       throws ScsiStatusException {
@@ -370,7 +370,10 @@ final class ScsiTask extends ScsiRequest {
 
   // ---- overlapping long writes
 
-  /** Returns whether the command can proceed without waiting for an overlapping long write. */
+  /**
+   * Returns whether the command can proceed without waiting for an overlapping long write. A long
+   * write is a write that is executed in several pieces.
+   */
   boolean hasTurn() {
     return refusal != null
         || opcode().access() != CommandAccessType.WRITE
@@ -423,8 +426,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether the command may still modify the unit. A command calls this method once it has
-   * nothing left to wait for.
+   * Returns whether the command may still modify the logical unit. A command makes this check after
+   * its last wait.
    */
   boolean mayChange() {
     return !state.isAborted() && hasTurn() && caller().mayBegin();
@@ -473,8 +476,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Reports the result of an asynchronous command to the caller. The calling thread must not be
-   * blocked.
+   * Reports the result of an asynchronous command to the code that started it. This method must not
+   * block.
    */
   void ended(ScsiResult result) {
     caller().ended(end(result));

@@ -42,8 +42,8 @@ final class ScsiTaskDispatcher implements ScsiCommand {
 
   /**
    * Whether the other head forwarded the command because this head owns the command's block ranges.
-   * If this head cannot execute a forwarded command immediately, the head that forwarded the
-   * command executes it instead.
+   * If this head cannot execute a forwarded command immediately, the other head executes the
+   * command itself.
    */
   private boolean isVisit;
 
@@ -160,8 +160,8 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Forwards the command to the other head if that head owns the command's block ranges. Forwarding
-   * saves this head from waiting to acquire the ranges.
+   * Forwards the command to the other head if that head holds the range locks for the command's
+   * blocks. Forwarding avoids the wait for those locks to move to this head.
    */
   private boolean startAtNeighbour(Batch batch) {
     LunMasterCommandForwarder neighbour = task.unit().groups().neighbour();
@@ -196,9 +196,9 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Returns whether the command comes from a head that may be executing writes for this head. If
-   * the other head executes writes for this head, its commands could deadlock by waiting for a long
-   * (multi-piece) write. The deadlock would be the following cycle:
+   * Returns whether the command was forwarded by a head to which this head may also have forwarded
+   * writes. When two heads forward writes to each other, a forwarded command could deadlock if it
+   * waited for a long (multi-piece) write. The deadlock would be the following cycle:
    *
    * <ol>
    *   <li>The command waits for a long write on this head.
@@ -221,8 +221,8 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Runs the command. Returns null if the command can continue only after a new check that its
-   * client is still alive.
+   * Runs the command. Returns null if the command has to wait until its initiator is confirmed to
+   * be still alive.
    */
   private @Nullable ScsiResult run() {
     try {

@@ -19,8 +19,8 @@ import java.util.function.BooleanSupplier;
  * the next piece. A command must therefore not block other commands while it waits for this lock. A
  * waiting command holds neither the {@code LunRecordAccessor} lock nor a range lock of the array.
  *
- * <p>Threading: safe to call from any thread. If no long write is in progress, a check costs almost
- * nothing.
+ * <p>Threading: safe to call from any thread. Testing this lock costs almost nothing while no long
+ * write is in progress.
  */
 final class SplitWriteRangeLock {
   /** The interval at which a waiting command checks whether it was aborted. */
@@ -30,18 +30,21 @@ final class SplitWriteRangeLock {
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition ended = lock.newCondition();
 
-  /** The ranges of the long writes in progress. Modified only under the lock. */
+  /**
+   * The block ranges of the writes that are currently being executed in several pieces (long
+   * writes). Modified only under the lock.
+   */
   private volatile ImmutableList<Range> places = ImmutableList.of();
 
   /**
-   * The ordinary writes that have been forwarded to the master of the unit. This head does not know
-   * when the master starts these writes.
+   * The ordinary (single-piece) writes that this head has forwarded to the unit's master. This head
+   * does not know when the master starts these writes.
    */
   private final Set<ScsiTask> atMaster = ConcurrentHashMap.newKeySet();
 
   /**
-   * The ordinary writes that had to wait for a long write. Each write stays in this set until
-   * {@link #endTurn} is called.
+   * The ordinary writes that had to wait for a long write, which is one that runs in several
+   * pieces. Each write stays in this set until {@link #endTurn} is called.
    */
   private final Set<ScsiTask> queued = ConcurrentHashMap.newKeySet();
 
@@ -86,8 +89,8 @@ final class SplitWriteRangeLock {
   }
 
   /**
-   * Registers a write that is about to be forwarded to the master. Overlapping long writes wait
-   * until {@link #endForward} is called.
+   * Registers a write that is about to be forwarded to the master. A write that runs in several
+   * pieces (a long write) and overlaps this one must wait until {@link #endForward} is called.
    *
    * @return false if a long write blocks the write
    */
@@ -107,8 +110,8 @@ final class SplitWriteRangeLock {
 
   /**
    * Waits until no other write blocks the command, or the command is aborted. The caller must call
-   * {@link #endTurn} afterwards. Until {@code endTurn} is called, no new long write starts in the
-   * command's range.
+   * {@link #endTurn} afterwards. Until {@code endTurn} is called, no new long write (a write that
+   * is executed in several pieces) starts in the command's range.
    *
    * @return false if the command may not wait any longer
    */

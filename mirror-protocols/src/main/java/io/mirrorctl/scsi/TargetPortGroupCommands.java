@@ -189,9 +189,10 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * A record of which initiator last chose the master of a unit. For some time after a choice,
-   * other initiators cannot choose a different master. Without the delay, two hosts that reach
-   * different heads would move the unit back and forth indefinitely.
+   * A record of which initiator last chose the master of a unit. Once an initiator has chosen a
+   * master, other initiators must wait a while before they can choose a different one. Otherwise,
+   * two hosts that are connected to different heads would move the master role back and forth
+   * indefinitely.
    *
    * <p>Threading: thread-safe.
    */
@@ -215,7 +216,10 @@ final class TargetPortGroupCommands {
       }
     }
 
-    /** Returns whether an initiator must wait before it chooses another master. */
+    /**
+     * Returns whether this initiator must wait before it changes the LUN's master, because a
+     * different initiator chose the master recently.
+     */
     boolean blocks(InitiatorPort initiator) {
       Choice wish = last;
       return wish != null

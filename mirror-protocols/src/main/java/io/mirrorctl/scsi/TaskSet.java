@@ -13,8 +13,8 @@ import java.util.function.BooleanSupplier;
  * The commands that one I_T nexus has sent to one logical unit. When all of these commands are
  * aborted, the nexus starts a new task set.
  *
- * <p>Threading: safe to call from any thread. Tracking a command takes only two counter updates. A
- * thread waits only when it aborts the set.
+ * <p>Threading: safe to call from any thread. Tracking a command takes only two counter updates.
+ * The only operation that blocks is aborting the set.
  */
 final class TaskSet {
   /**
@@ -38,7 +38,7 @@ final class TaskSet {
     return end.status() != ScsiStatus.GOOD;
   }
 
-  /** Returns the result with which the commands end once they are aborted. */
+  /** Returns the result to report for the commands in this set if they are aborted. */
   ScsiResult end() {
     return end;
   }

@@ -26,8 +26,8 @@ final class TaskState {
   }
 
   /**
-   * Marks the command as running until {@link #pause} or {@link #end}. Returns false if it may not
-   * run.
+   * Marks the command as running until {@link #pause} or {@link #end} is called. Returns false if
+   * the command is not allowed to run.
    */
   boolean begin() {
     if (!tasks.enter()) {

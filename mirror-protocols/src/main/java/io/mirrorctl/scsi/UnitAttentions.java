@@ -38,8 +38,8 @@ final class UnitAttentions {
   private final Deque<Integer> pending = new ArrayDeque<>();
 
   /**
-   * Whether any condition is pending. This flag avoids checking the queue, which is nearly always
-   * empty.
+   * Whether any unit attention is pending. The flag makes it unnecessary to inspect the queue,
+   * which is nearly always empty.
    */
   private volatile boolean any;
 
@@ -80,8 +80,8 @@ final class UnitAttentions {
   }
 
   /**
-   * Returns whether the remaining registrants have lost the access that the old reservation gave
-   * them.
+   * Returns whether a change of the reservation has taken access away from the initiators that are
+   * still registered.
    */
   private static boolean isLoss(Optional<Held> old, Optional<Held> now) {
     return old.isPresent()

@@ -15,10 +15,11 @@ import org.jspecify.annotations.Nullable;
 /**
  * Flushes the array on request, and also in the background when the request log is half full.
  *
- * <p>A node reports a possible loss of writes by failing one flush; the next flush succeeds.
- * Because a node reports lost writes only once, this class keeps at most one flush in flight. This
- * class also replays the unflushed writes after every failed flush. A failed flush is retried until
- * it has failed more times than there are nodes. The failure is reported only after the last retry.
+ * <p>A node reports a possible loss of writes by failing one flush; the next flush succeeds. This
+ * class keeps at most one flush in flight, because a concurrent flush could succeed although writes
+ * were lost. This class also replays the unflushed writes after every failed flush. A failed flush
+ * is retried until the number of failures exceeds the number of nodes. The failure is reported only
+ * after the last retry.
  */
 final class FlushCoordinator {
   private static final Duration MAX_TIMEOUT = Duration.ofHours(12);

@@ -8,12 +8,12 @@ import java.nio.ByteBuffer;
 import java.nio.file.Path;
 
 /**
- * Serves the device as a FUSE file. Each system call transfers one whole message, and the kernel
- * ignores a second reply to a request.
+ * A channel that serves the device as a FUSE file. Each system call transfers one whole message,
+ * and the kernel ignores a second reply to a request.
  *
  * <p>A process that holds the FUSE descriptor must not open the FUSE file or query the file's
- * attributes. If the process were killed while accessing its own FUSE file, the kernel would keep
- * the descriptor open and wait for a reply.
+ * attributes. If a process is killed while it accesses its own FUSE file, the kernel keeps the
+ * descriptor open and waits for a reply that never comes.
  */
 public final class FuseChannel implements KernelBlockRequestChannel {
   public static final Path DEVICE = Path.of("/dev/fuse");
@@ -203,9 +203,10 @@ public final class FuseChannel implements KernelBlockRequestChannel {
 
   /**
    * Raises the file size that the kernel has cached, because a loop device fails reads beyond that
-   * size. A stat would not be enough: the kernel does not cache its result if a write completes in
-   * the meantime. Storing the file's last byte in the page cache always extends the file. That byte
-   * never reaches the array, and direct I/O does not read it.
+   * size. Calling {@code stat} would not be reliable, because the kernel discards the reported size
+   * if a write completes during the call. This method instead stores a byte in the page cache at
+   * the file's new end, which always extends the file. The stored byte never reaches the array, and
+   * direct I/O does not read it.
    */
   @Override
   public void growTo(long bytes) throws IOException {
@@ -244,8 +245,8 @@ public final class FuseChannel implements KernelBlockRequestChannel {
   }
 
   /**
-   * Writes the file's attributes into the reply. They expire at once, because the file can grow.
-   * Direct I/O does not query the attributes.
+   * Writes the file's attributes into the reply. The attributes expire immediately, because the
+   * file can grow. Direct I/O does not query the attributes.
    */
   private void putAttributes() {
     padTo(16);

@@ -10,7 +10,7 @@ import java.io.IOException;
 interface KernelBlockRequestChannel {
   /** The result of an attempt to receive a request. */
   enum Received {
-    /** The request's kind, range and data are complete. */
+    /** A complete request has been received, including its type, range and data. */
     REQUEST,
     /** The kernel has nothing more to send at the moment. */
     NOTHING,

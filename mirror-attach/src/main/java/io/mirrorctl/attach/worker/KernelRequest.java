@@ -76,8 +76,8 @@ final class KernelRequest {
   long firstRefusalMillis = NEVER;
 
   /**
-   * The number of times that a connection was lost after this request had been in flight for
-   * several seconds.
+   * How many times the connection has broken while this request had already been waiting several
+   * seconds for its reply.
    */
   int stalls;
 
@@ -87,8 +87,8 @@ final class KernelRequest {
   long generation;
 
   /**
-   * Whether this read has already failed once. A retried read fetches only the ranges whose data is
-   * not in the request log.
+   * Whether this read has already failed once. The retry takes what data it can from the request
+   * log, and reads only the rest from the server.
    */
   boolean gapsOnly;
 

@@ -12,10 +12,10 @@ import java.nio.ByteOrder;
  *
  * <p>A new worker must know exactly how many bytes the previous worker transferred. However, the
  * return value of a system call is lost when the calling process dies. The system calls {@code
- * recvmmsg} and {@code sendmmsg} also store the byte count in their {@code mmsghdr} argument. Each
- * slot of the request log therefore contains an {@code mmsghdr}. The padding in the {@code mmsghdr}
- * holds the total number of bytes that earlier calls transferred for the slot. A single write to
- * memory updates both the latest byte count and the total.
+ * recvmmsg} and {@code sendmmsg} also store the byte count in their {@code mmsghdr} argument. This
+ * class therefore keeps an {@code mmsghdr} in each slot of the request log, where it survives the
+ * worker. The structure's padding bytes hold the running total of the slot's earlier calls. The
+ * latest byte count and the running total are adjacent, so that a single memory write updates both.
  */
 final class NbdChannel implements KernelBlockRequestChannel {
   // Offsets in the slot's message area.

@@ -23,10 +23,10 @@ import org.jspecify.annotations.Nullable;
  * and handles failed requests.
  *
  * <p>Requests wait until a connection is available. All unflushed writes, discards and zeroing
- * requests are replayed on each new connection. Replaying is safe because of the checks that a node
- * makes before it admits this client ({@link io.mirrorctl.nbd.ExclusiveClientAttachLock}). The node
- * checks that the client's earlier connections have no requests in flight. The node also checks
- * that no other client has written in the meantime.
+ * requests are replayed on each new connection. Replaying is safe because a node makes two checks
+ * before it accepts the connection (see {@link io.mirrorctl.nbd.ExclusiveClientAttachLock}). First,
+ * this client's earlier connections must have no requests in flight. Second, no other client may
+ * have written to the array since this client was last connected.
  *
  * <p>Threading: one thread. No method blocks.
  */
@@ -45,15 +45,15 @@ final class RequestForwarder {
   private static final long RETRY_MILLIS = 500;
 
   /**
-   * How long to keep retrying a failing request. This limit applies to a replayed write that the
-   * array refuses. The limit also applies to a request that stalls each connection on which it is
-   * sent.
+   * How long to keep retrying a failing request. This limit applies when the array refuses a write
+   * that is being replayed. The limit also applies to a request that hangs every time it is sent on
+   * a new connection.
    */
   private static final long GIVE_UP_MILLIS = 60_000;
 
   /**
-   * The time after which a request in flight counts as stalled. If the connection is lost, a
-   * stalled request is suspected of being the cause.
+   * The time after which a request in flight counts as stalled. If the connection then breaks, the
+   * stalled request is suspected of having broken it.
    */
   private static final long STALL_MILLIS = 5_000;
 
@@ -226,8 +226,8 @@ final class RequestForwarder {
   }
 
   /**
-   * Skips the bytes of a read that the request log can supply from earlier writes. Returns the end
-   * offset of the next range that must be read from the node.
+   * Advances a read past the bytes that can be taken from earlier writes in the request log.
+   * Returns the end offset of the next range that must be read from the node.
    */
   private long skipLoggedData(KernelRequest read) {
     List<KernelRequest> writes = changes.overlay(read);
@@ -368,7 +368,10 @@ final class RequestForwarder {
     log.growTo(bytes);
   }
 
-  /** Passes the device's size to the kernel, which must happen before the device is resized. */
+  /**
+   * Reports the device's size to the kernel. The device's size is the largest size that the array
+   * has had. This method must be called before the block device is resized.
+   */
   void announceSize() throws IOException {
     kernel.growTo(log.deviceBytes());
   }

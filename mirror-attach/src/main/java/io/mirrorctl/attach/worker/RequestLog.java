@@ -21,8 +21,8 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies each
  * request directly into the shared memory, so a request is never lost when the worker dies. The
- * state of a slot changes with a single write to memory. A slot's new state becomes visible only
- * after all the memory writes that it depends on.
+ * state of a slot changes with a single write to memory. Everything that a slot's new state depends
+ * on is written to memory before that state becomes visible.
  *
  * <p>The last slots and pages of the log are a reserve that never holds acknowledged writes. The
  * reserve keeps the device working even if the rest of the log is full of writes that the array has
@@ -112,9 +112,9 @@ public final class RequestLog {
   }
 
   /**
-   * Locks the log in memory and touches every page, to prevent later page faults. A page fault is
-   * risky when the kernel copies a request into the log. If SIGKILL interrupts a page fault during
-   * the copy, the kernel fails the request.
+   * Locks the log in memory and touches every page, to prevent later page faults. A page fault
+   * could otherwise occur while the kernel is copying a request into the log. If the process
+   * received SIGKILL during that page fault, the kernel would fail the request.
    */
   private void populate() {
     if (SystemCall.MLOCK.call(address, BYTES, 0) < 0) {
@@ -252,8 +252,8 @@ public final class RequestLog {
   }
 
   /**
-   * Returns the offset of the slot's message area, whose 120 bytes belong to the {@link
-   * KernelBlockRequestChannel}.
+   * Returns the offset of the 120 bytes in the request's slot that are reserved for messages of the
+   * {@link KernelBlockRequestChannel}.
    */
   int messageStart(KernelRequest request) {
     return start(request.slot) + MESSAGE;
@@ -277,8 +277,8 @@ public final class RequestLog {
   }
 
   /**
-   * Returns whether a node has refused this client permanently. The refusal is stored in the log
-   * because the nodes may forget it later.
+   * Returns whether a node has refused this client permanently. The request log remembers a
+   * permanent refusal, because the nodes themselves may forget it.
    */
   boolean isRevoked() {
     return memory.getInt(REVOKED) != 0;

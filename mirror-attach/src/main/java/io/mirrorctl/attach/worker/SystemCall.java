@@ -50,8 +50,8 @@ enum SystemCall {
   private static final ValueLayout WORD = ValueLayout.JAVA_LONG;
 
   /**
-   * The method handle for all functions. One signature is enough, because all arguments are passed
-   * in registers.
+   * The method handle through which every C function is called. A single signature fits all of
+   * these functions, because their arguments are all passed in registers.
    */
   private static final MethodHandle CALL =
       Linker.nativeLinker()

@@ -14,12 +14,13 @@ import java.util.function.Consumer;
  * is killed. Three rules make the replay safe:
  *
  * <ol>
- *   <li>Overlapping changes are applied one at a time, oldest first. A flush that covers a change
- *       therefore also covers all older overlapping changes.
- *   <li>Changes leave the request log oldest first. However, a change may leave the log early if a
- *       newer logged change overwrites it completely.
- *   <li>A write that the array refuses is exempt from the oldest-first rules. When a newer change
- *       overtakes a refused write, the newer data is copied into the refused write.
+ *   <li>Overlapping changes are applied one at a time, oldest first. When a flush makes a change
+ *       durable, all older changes to the same bytes are therefore durable too.
+ *   <li>Changes are removed from the request log oldest first. However, a change may be removed
+ *       early if a newer change in the log overwrites it completely.
+ *   <li>If the array refuses a write, newer changes do not have to wait for that write. When a
+ *       newer change goes ahead of a refused write, the overlapping part of the refused write is
+ *       updated with the newer data.
  * </ol>
  */
 final class UnflushedWriteQueue {
@@ -49,7 +50,9 @@ final class UnflushedWriteQueue {
     this.enqueue = enqueue;
   }
 
-  /** Adds a change that is newer than all others. */
+  /**
+   * Appends a write or other modifying request, which must be newer than all requests in the queue.
+   */
   void add(KernelRequest change) {
     all.add(change);
     index.add(change);
@@ -66,8 +69,8 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Returns whether a change (a write, discard or zeroing request) may be sent now. A change that
-   * may not be sent yet is queued again when the overlapping change has ended.
+   * Returns whether a write, discard or zeroing request may be sent now. If the request must wait
+   * for an overlapping request, it is queued again when that request has ended.
    */
   boolean takeTurn(KernelRequest change) {
     List<KernelRequest> others = index.overlapping(change);
@@ -89,7 +92,7 @@ final class UnflushedWriteQueue {
     change.waiters.clear();
   }
 
-  /** Records that the node has executed a change. */
+  /** Records that the node has executed a request that modifies data. */
   void applied(KernelRequest change) {
     change.progress = KernelRequest.Progress.APPLIED;
     change.firstRefusalMillis = KernelRequest.NEVER;
@@ -204,9 +207,10 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Returns a counter that increases whenever a replayed write leaves the request log. If the
-   * counter changes during a read, the read must be repeated. A concurrent read can miss a replayed
-   * write: the data may reach the disks too late and leave the log too early.
+   * Returns a counter that increases whenever a replayed write is removed from the request log. If
+   * the counter changes during a read, the read must be repeated. The read may have missed the
+   * replayed data, by accessing the disks before the data arrived there and the log after the data
+   * was removed.
    */
   long generation() {
     return generation;

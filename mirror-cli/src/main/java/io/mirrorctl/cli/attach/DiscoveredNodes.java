@@ -83,7 +83,8 @@ record DiscoveredNodes(List<NbdUri> nodes, NbdClientTls tls) {
 
   /**
    * Returns the cluster topology that the node reports. Returns empty if the node runs an earlier
-   * release. For a non-clustered array, the result is also empty if the node is out of its cluster.
+   * release. Also returns empty if the array is not clustered and the node is not currently a
+   * member of its cluster.
    */
   private static Optional<KnownServerAddresses> topology(NodeClient node, String array)
       throws IOException, InterruptedException {

@@ -25,8 +25,8 @@ import java.util.regex.Pattern;
  * together with the service.
  *
  * <p>The empty mount point is made immutable, so that programs cannot write to the underlying
- * directory when the array is not mounted. Unlike an automount, an immutable directory needs no
- * kernel module.
+ * directory when the array is not mounted. An automount could protect the mount point too, but
+ * would need a kernel module.
  */
 record SystemdMountConfig(HostFilesAndPrograms host, String array) {
   private static final String UNITS = "/etc/systemd/system/";

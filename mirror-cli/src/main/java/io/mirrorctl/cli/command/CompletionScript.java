@@ -65,9 +65,9 @@ final class CompletionScript {
   }
 
   /**
-   * Returns the command parameters that match the predicate. Only commands that query a node are
-   * searched. Each result has the form {@code command:position} or {@code command:--option}. A
-   * subcommand of a group is written {@code group/command}.
+   * Returns the command parameters that match the predicate. The search covers only the commands
+   * that query a node. Each result has the form {@code command:position} or {@code
+   * command:--option}. For a subcommand, the command part is written as {@code group/command}.
    */
   private Collection<String> places(BiPredicate<CommandSpec, ArgSpec> wanted) {
     var places = new TreeSet<String>();

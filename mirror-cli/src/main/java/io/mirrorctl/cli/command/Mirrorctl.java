@@ -69,11 +69,11 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   }
 
   /**
-   * Returns a command line parser that loads only the commands needed for the given arguments. Most
-   * commands run in less time than it takes to load the options of all commands. If the first
-   * argument is a command, the parser contains only that command. If the first argument is not a
-   * command, the parser fully loads only the commands that appear among the arguments. For every
-   * other command, the parser holds just the name, for help and error messages.
+   * Returns a command line parser that loads only the commands needed for the given arguments.
+   * Loading the options of every command would take longer than running most commands. If the first
+   * argument is a command, the parser contains only that command. Otherwise, the parser fully loads
+   * the commands that are named anywhere in the arguments. The remaining commands are loaded by
+   * name only, which is enough for help and error messages.
    */
   public static CommandLine commandLineFor(String... arguments) {
     List<String> words = List.of(arguments);

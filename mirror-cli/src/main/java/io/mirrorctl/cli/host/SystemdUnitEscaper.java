@@ -11,8 +11,8 @@ import java.util.List;
 /** An encoder that escapes text for systemd, so that no character has a special meaning. */
 public final class SystemdUnitEscaper {
   /**
-   * The maximum length of a unit name. The general limit is 255 characters, but the name of the
-   * temporary file must also fit and has the suffix ".new".
+   * The maximum length of a unit name. The general limit is 255 characters, of which four are
+   * reserved for the suffix ".new" of the temporary file.
    */
   private static final int MAX_UNIT_NAME = 251;
 

@@ -111,7 +111,7 @@ record ClusterDefinition(
   /**
    * Returns a copy with a new host list. Hosts that stay in the list keep their ZooKeeper IDs. Any
    * unused IDs are assigned, in list order, to hosts that have no ID. The set of ZooKeeper IDs
-   * never changes, so old and new majorities of these IDs always overlap.
+   * never changes, so a majority before the change always overlaps a majority after it.
    */
   ClusterDefinition withHosts(List<ClusterHost> wanted) {
     List<ClusterHost> next = new ArrayList<>(wanted);

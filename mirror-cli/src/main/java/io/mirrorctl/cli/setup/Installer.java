@@ -147,9 +147,9 @@ final class Installer {
   }
 
   /**
-   * Returns whether the file is a copy of the cluster file, so that setup may overwrite the file.
-   * The operator may have copied the {@code --join} file directly to the place where setup installs
-   * the cluster file.
+   * Returns whether the file is a copy of the cluster file and may therefore be overwritten. The
+   * copy exists if the operator saved the file for {@code --join} at the very path where setup
+   * installs it.
    */
   private boolean isCopyOfClusterFile(String file, HostSetupSettings settings) throws IOException {
     Optional<ClusterDefinition> cluster = settings.cluster().filter(own -> own.file().equals(file));
@@ -179,9 +179,9 @@ final class Installer {
   }
 
   /**
-   * Accepts an edited file if the operator's edits already include the pending change. The check
-   * compares values instead of lines, because the operator may have extended a list such as {@code
-   * allow}.
+   * Checks that a file that the operator has edited already contains the change that setup would
+   * make. The check compares values instead of lines, because the operator may have extended a list
+   * such as {@code allow}.
    */
   private static void checkEditsCover(String file, String before, String after, String edited)
       throws CommandException {

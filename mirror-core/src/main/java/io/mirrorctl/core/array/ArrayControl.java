@@ -17,14 +17,14 @@ import java.util.UUID;
  *
  * <p>Threading: {@link #halt}, {@link #expect}, {@link #diskWithOutstandingRequests} and {@link
  * #mayChange} may be called from any thread at any time. The other methods are called one at a
- * time, in the order in which the corresponding messages arrived. All methods may block. Every
- * method except {@link #adopt} blocks only on this node's own I/O.
+ * time, in the order in which the corresponding messages arrived. All methods may block. Only
+ * {@link #adopt} may wait for anything other than this node's own I/O.
  */
 public interface ArrayControl {
 
   /**
-   * Checks whether this node already has a disk that another node is adding or re-adding. The disk
-   * will receive the given member number. A result of true means that this node can reach the disk.
+   * Checks whether this node already has access to a disk that another node is adding or re-adding.
+   * The disk will receive the given member number. Returns true if this node can reach the disk.
    *
    * @throws IOException if this node has the disk but cannot apply the change; the message gives
    *     the reason
@@ -55,15 +55,17 @@ public interface ArrayControl {
   boolean mayChange(UUID device);
 
   /**
-   * Prepares for the removal of a member by another node. {@link #settle} then releases the member.
+   * Prepares this node for another node's removal of a member. This node releases the member later,
+   * in {@link #settle}.
    *
    * @throws IOException if the member is in use on this node
    */
   void prepareRemoval(int number) throws IOException;
 
   /**
-   * Prepares for a resize by another node, which {@link #settle} then applies. No write starts
-   * beyond the new end until the resize is applied or {@link #withdraw withdrawn}.
+   * Prepares for a resize that another node has requested. A later call to {@link #settle} applies
+   * the resize. No write starts beyond the new end until the resize is applied or {@link #withdraw
+   * withdrawn}.
    *
    * @return the number of a member that is too small on this node, if there is one
    * @throws IOException if this node cannot apply the resize for another reason
@@ -107,8 +109,9 @@ public interface ArrayControl {
   boolean canDoWithout(Set<Integer> numbers);
 
   /**
-   * Returns the numbers of the members that could still be modified by this node's abandoned
-   * writes. The result includes a member only if other nodes may rely on it.
+   * Returns the numbers of the members on which a write that this node has abandoned could still
+   * take effect. Only members that still receive writes are included, because other nodes may rely
+   * on their data.
    */
   Set<Integer> withAbandonedWrites();
 
@@ -130,10 +133,12 @@ public interface ArrayControl {
   /**
    * Pauses member I/O because another node is about to change the set of members. This method works
    * like {@link #quiesce}, except that repeated calls do not nest. A single call of {@link #resume}
-   * ends the pause. If a member has failed only on this node, the first call returns without
-   * waiting for that member's requests in flight. The node that changes the set of members then
-   * decides whether to keep the failed member, and triggers a second call. If the failed member
-   * stays in the array, the second call waits for its requests to complete.
+   * ends the pause.
+   *
+   * <p>If a member has failed only on this node, this method is called twice. The first call does
+   * not wait for the requests in flight to the failed member. Between the two calls, the other node
+   * decides whether the failed member stays in the array. If the failed member stays in the array,
+   * the second call waits for its requests to complete.
    *
    * @param failing the numbers of the members that are being failed, to which no more requests are
    *     sent
@@ -168,9 +173,9 @@ public interface ArrayControl {
 
   /**
    * Recovers after a node has died in the middle of a membership change. This method reads all
-   * superblocks and selects the most recent state. The method increases the event count and writes
-   * the selected state durably to all members. Call this method only when I/O is paused on all
-   * nodes, between {@link #hold} and {@link #resume}.
+   * superblocks and selects the most recent state. That state is then written durably to all
+   * members, with a higher event count. Call this method only when I/O is paused on all nodes,
+   * between {@link #hold} and {@link #resume}.
    *
    * @param failing the numbers of the members that any node has reported as failed locally
    * @return the committed state, or empty if no other member is in sync, in which case nothing was
@@ -179,8 +184,8 @@ public interface ArrayControl {
   Optional<ClusterPort.Committed> agree(Set<Integer> failing) throws IOException;
 
   /**
-   * Concludes the interrupted membership change after {@link #agree}, as {@link
-   * ClusterPort.SetChange#conclude} does.
+   * Finishes an interrupted membership change by recording in the superblocks which members are
+   * excluded, like {@link ClusterPort.SetChange#conclude}. Call this method after {@link #agree}.
    */
   Optional<ClusterPort.Committed> conclude() throws IOException;
 
@@ -192,9 +197,9 @@ public interface ArrayControl {
   void suspend(int slot, List<SectorRange> windows);
 
   /**
-   * Takes over the bitmap slot of a dead node, which can no longer write. The dead node's bits are
-   * first made durable in this node's own slot, and are then cleared in the dead node's slot. The
-   * chunks that the bits cover are marked as needing a resync. This method may be called
+   * Takes over the bitmap slot of a dead node, which can no longer write. This method copies the
+   * dead node's bits durably into this node's own slot, and then clears them in the dead node's
+   * slot. The corresponding chunks are marked as needing a resync. This method may be called
    * concurrently with the other methods. If a membership change is in progress, this method waits
    * for it to end.
    */
@@ -202,7 +207,8 @@ public interface ArrayControl {
 
   /**
    * Completes the atomic write that a dead node had started. The caller must first call {@link
-   * #adopt} for the dead node's slot, and must ensure that no node starts copying during this call.
+   * #adopt} for the dead node's slot. The caller must also ensure that no node starts copying
+   * during this call.
    *
    * @param gone the slots of all dead nodes, which no longer copy anything
    * @throws IOException if the write cannot be completed now, for example because another node is
@@ -211,8 +217,9 @@ public interface ArrayControl {
   void finishWrite(int slot, Set<Integer> gone) throws IOException;
 
   /**
-   * Notifies the array that another node is about to start using it. The joining node must soon be
-   * able to verify that both nodes write to the same disks. This method returns immediately.
+   * Notifies the array that another node is about to start using it. The array then renews its
+   * ownership record more often, so that the joining node can quickly verify that both nodes use
+   * the same disks. This method returns immediately.
    */
   void expect();
 

@@ -476,8 +476,8 @@ public final class ArrayCreation {
   }
 
   /**
-   * Returns the role table. The table has the same length as in mdadm, which makes the superblock
-   * fill whole sectors.
+   * Returns the role table. As in mdadm, the table is padded so that the superblock ends on a
+   * sector boundary.
    */
   private ImmutableIntArray roles() {
     int bytes = 256 + 2 * (request.raidDisks() + request.spares().size());

@@ -24,11 +24,14 @@ public final class ArrayException extends IOException {
 
   /** The action that is needed to start an array whose assembly was refused. */
   public enum Remedy {
-    /** Only the message describes what to do. */
+    /** No specific remedy is indicated; the exception's message explains what to do. */
     UNSPECIFIED,
     /** Members are missing, but the array can be started without them in degraded mode. */
     DEGRADED_START,
-    /** An operator has to intervene, usually with force. A degraded start is not enough. */
+    /**
+     * Starting the array degraded would not help, so an operator has to intervene, usually by
+     * forcing the operation.
+     */
     OPERATOR
   }
 

@@ -55,7 +55,8 @@ public final class ArrayNote {
   private final ReentrantLock writing = new ReentrantLock();
 
   /**
-   * Whether the note has been used on this node. Until the first use, the note causes no disk I/O.
+   * Whether this node has used the array's note (a short text that is stored on the members). The
+   * note causes no disk I/O until it is first used.
    */
   private volatile boolean used;
 
@@ -91,9 +92,10 @@ public final class ArrayNote {
   }
 
   /**
-   * Starts maintaining an existing note after assembly. If the note contains the array's current
-   * event count, this method removes the count from the note. A note without an event count stays
-   * valid if this node crashes. A stale note stays stale until it is replaced.
+   * Prepares an existing note for use after assembly. If the note holds the event count of the last
+   * clean stop and is still current, this method removes that count. Removing the event count keeps
+   * the note valid even if this node crashes later. A note that is already stale remains so until
+   * it is replaced.
    */
   public void maintain() throws IOException {
     if (access.isReadOnly()) {
@@ -264,8 +266,9 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns the member's note area, if it has one. A write must call this method from inside the
-   * I/O gate. The note area's location depends on the size of the bitmap, and that size may change.
+   * Returns the area of the member that stores the note, if there is one. A caller that writes the
+   * note must have entered the {@code MemberIoQuiesceGate}. Without the gate, the bitmap could be
+   * resized concurrently, which would move the note area.
    */
   private Optional<ArrayNoteArea> area(Member member) {
     Superblock own = member.superblock();

@@ -3,8 +3,8 @@ package io.mirrorctl.core.array;
 import com.google.common.collect.ImmutableList;
 
 /**
- * A condition in an array that currently blocks requests, or would block them if there were any.
- * Times are in milliseconds since the condition began.
+ * A condition that currently prevents an array from executing requests, whether or not any are
+ * waiting. Times are in milliseconds since the condition began.
  */
 public sealed interface ArrayWait {
 

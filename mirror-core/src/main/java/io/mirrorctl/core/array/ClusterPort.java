@@ -38,9 +38,9 @@ public interface ClusterPort {
   boolean isShared();
 
   /**
-   * Returns the slots of the other nodes that use the array; the set may be empty. The result
-   * remains valid during assembly and during {@link SetChange#commit}, because no node can join
-   * during either operation.
+   * Returns the slots of the other nodes that use the array; the set may be empty. No node can join
+   * during assembly or during {@link SetChange#commit}, so the result stays valid until that
+   * operation ends.
    */
   Set<Integer> otherSlots();
 
@@ -53,9 +53,10 @@ public interface ClusterPort {
   long deaths();
 
   /**
-   * Returns whether the cluster probes a locally failed member before failing that member on all
-   * nodes. The probe detects whether only this node has lost its path to the member. The member is
-   * listed in {@link SetChange#suspects} until its failure is {@link SetChange#confirm confirmed}.
+   * Returns whether the cluster probes a member that has failed on one node before it fails that
+   * member on all nodes. The probe detects whether only this node has lost its path to the member.
+   * The member is listed in {@link SetChange#suspects} until its failure is {@link
+   * SetChange#confirm confirmed}.
    */
   default boolean checksPaths() {
     return false;
@@ -103,8 +104,8 @@ public interface ClusterPort {
   void transact(SetChange change) throws IOException;
 
   /**
-   * Checks that the available disks are not all stale before the first node starts the array. At
-   * the time of the call, nothing has been written to the disks.
+   * Checks that at least one available disk may be up to date, before the first node starts the
+   * array. This method is called before anything is written to the disks.
    *
    * @throws ArrayException if the cluster knows that none of the disks is current
    */
@@ -144,15 +145,15 @@ public interface ClusterPort {
    */
   enum RedoUse {
     NONE,
-    /** The end of the array is being moved. */
+    /** The redo area is being created or removed, which changes the usable size of the array. */
     CHANGING,
     KEPT
   }
 
   /**
-   * Declares the state of the redo area, which is the journal for atomic writes. After this call, a
-   * node must know the declared state in order to start the array. No node can start the array as
-   * long as the state is {@link RedoUse#CHANGING}.
+   * Declares to the cluster the state of the redo area, which is the journal for atomic writes.
+   * After this call, another node can start the array only if it agrees with the declared state. No
+   * node can start the array as long as the state is {@link RedoUse#CHANGING}.
    *
    * @throws IOException if another node is using the array, or if the caller wants to change the
    *     area during a pending takeover. After this exception, the caller declares the previous
@@ -162,9 +163,9 @@ public interface ClusterPort {
 
   /**
    * Changes the checksum settings by running {@code work}. Before {@code work} runs, every node
-   * prepares for the change in {@linkplain PeerChecksumRequestHandler#prepareChange prepareChange}.
-   * During the change, other nodes cannot join, leave or change the members. The code in {@code
-   * work} is allowed to change the members.
+   * prepares for the change (see {@linkplain PeerChecksumRequestHandler#prepareChange
+   * prepareChange}). During the change, other nodes cannot join, leave or change the member disks.
+   * However, {@code work} itself may change the member disks.
    *
    * @throws IOException if a node refuses, in which case {@code work} has not run
    */
@@ -184,8 +185,8 @@ public interface ClusterPort {
   }
 
   /**
-   * Declares whether the array has checksums. After this call, a node must know the declared
-   * checksum setting in order to start the array.
+   * Declares to the cluster whether the array has checksums. After this call, another node can
+   * start the array only if it agrees with this setting.
    *
    * @throws ArrayException if other nodes are using the array with a different setting
    */
@@ -211,9 +212,9 @@ public interface ClusterPort {
   }
 
   /**
-   * Acquires the resync permit like {@link #beginResync}, but for a short repair that blocks a
-   * client request. As long as the repair is waiting for the permit, {@link Permit#isWanted}
-   * returns true on the node that holds the permit.
+   * Acquires the exclusive right to copy data (the resync permit) for a short repair that a client
+   * request is waiting for. This method works like {@link #beginResync}. For as long as the repair
+   * waits, {@link Permit#isWanted} returns true on the node that holds the permit.
    */
   Permit beginRepair() throws IOException, InterruptedException;
 
@@ -276,7 +277,10 @@ public interface ClusterPort {
    */
   record Renewal(long agoMillis, boolean holds) {}
 
-  /** This node's part of a change to the set of members. A single thread calls all methods. */
+  /**
+   * The steps that this node performs when the array's set of members changes. A single thread
+   * calls all methods.
+   */
   interface SetChange {
     /**
      * Returns whether another node has already made the change, so that nothing remains to be done.
@@ -292,14 +296,15 @@ public interface ClusterPort {
     /**
      * Returns the numbers of the suspect members, which failed on this node but may work on other
      * nodes. Suspect members exist only if {@link ClusterPort#checksPaths path checking} is
-     * enabled. The status of every suspect member is decided before the change is made.
+     * enabled. Before the change is made, the cluster decides for each suspect whether the disk has
+     * failed or only this node's path to it.
      */
     Set<Integer> suspects();
 
     /**
-     * Confirms that the given members have failed for all nodes, because no other node has a better
-     * path to these members. A failed member that {@linkplain ArrayControl#isBack responds again}
-     * is re-added after the change.
+     * Confirms that the given members are to be failed on all nodes, because no other node can
+     * reach them any better. If one of these members {@linkplain ArrayControl#isBack responds
+     * again}, it is re-added after the change.
      */
     void confirm(Set<Integer> numbers);
 
@@ -335,8 +340,8 @@ public interface ClusterPort {
     void tooSmall(int slot, int number);
 
     /**
-     * Reports that a node has refused the change because that node cannot find an incoming disk.
-     * The effect is the same as for {@link #refused}.
+     * Reports that a node has refused the change because it cannot find a disk that is being added.
+     * This call has the same effect as {@link #refused}.
      */
     void unseen(int slot);
 
@@ -350,18 +355,18 @@ public interface ClusterPort {
     void alsoFailing(Set<Integer> numbers);
 
     /**
-     * Reports that a write on another node has failed to reach some member since the last change of
-     * members. The other node may be marking that member as faulty, or may have returned the error
-     * to its client. After this report, the current change must not mark any member as in sync,
-     * because the member could have missed the failed write. This method is called between {@link
-     * #hold} and {@link #commit}.
+     * Reports that a write on another node has failed on some member since the member set last
+     * changed. The other node may be marking the affected member as faulty, or may have returned
+     * the error to its client. After this call, the change in progress must not mark any member as
+     * in sync, because that member might lack the failed write. This method is called between
+     * {@link #hold} and {@link #commit}.
      */
     void missed();
 
     /**
-     * Writes the change durably to the members and applies the change on this node. If the change
-     * is impossible, this method writes the previous set of members again, with a higher event
-     * count. The reason for a rejected change is saved for the caller.
+     * Writes the change durably to the members and applies it on this node. If the change is
+     * impossible, this method writes the previous set of members again, with a higher event count.
+     * If the change is rejected, the reason is saved so that the caller can report it.
      *
      * @throws IOException if the superblocks of the members cannot be made consistent
      */
@@ -370,8 +375,8 @@ public interface ClusterPort {
     /**
      * Records in the superblocks which members are excluded. This method is called after all nodes
      * have adopted the change and before they resume I/O. Until this method has run, the
-     * superblocks indicate that the excluded members may have newer data. A node that starts the
-     * array without the excluded members is thus warned that it may lack data.
+     * superblocks indicate that the excluded members may have newer data. If a node starts the
+     * array in that state without those members, it is warned that data may be missing.
      *
      * @return empty on success. If a member failed in the meantime, the result is a new state. All
      *     nodes must adopt the new state before this method is called again
@@ -400,7 +405,7 @@ public interface ClusterPort {
   record InSyncMembers(long events, ImmutableMap<UUID, String> disks) {}
 
   /**
-   * The disks from which an array is about to start.
+   * The disks that are available for starting an array.
    *
    * @param events the event count of each disk, by device UUID
    * @param inSync the disks that are in sync according to the available superblocks, by name
@@ -473,12 +478,13 @@ public interface ClusterPort {
      */
     void announce(List<Window> windows) throws IOException;
 
-    /** Returns the approximate maximum number of sectors that a window should span. */
+    /** Returns the approximate maximum size of a resync window, in sectors. */
     long windowSectors();
 
     /**
-     * Returns whether a repair on any node is waiting for the permit. If a repair is waiting, a
-     * running resync soon releases the permit and requests it again.
+     * Returns whether a repair on any node is waiting for this permit, which is the right to copy
+     * data between members. A running resync soon yields to a waiting repair: it releases the
+     * permit and then requests it again.
      */
     boolean isWanted();
 

@@ -458,9 +458,9 @@ public final class Members {
   }
 
   /**
-   * Applies a change that adds a disk. If the new disk has larger sectors than every member, this
-   * method blocks writes and copies during the change. Writes must be blocked because requests in
-   * flight are still aligned to the old, smaller sector size.
+   * Applies a change that adds a disk. If the new disk has larger sectors than every member, client
+   * writes and copying between members are suspended during the change. Writes must be suspended
+   * because requests in flight are still aligned to the old, smaller sector size.
    */
   private void change(BlockDevice incoming, MemberSetManager.Step step) throws IOException {
     int sector = incoming.blockSizes().minimum();

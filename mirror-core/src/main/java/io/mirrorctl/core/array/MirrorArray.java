@@ -400,7 +400,7 @@ public final class MirrorArray implements Closeable {
     watch.setTimeoutHandler(silent::evaluate);
   }
 
-  /** Builds the data path and connects its verification interfaces to the checksums. */
+  /** Builds the array's I/O path, with the hooks that verify data against the checksums. */
   private ArrayIoPath verifiedData(ReadRepair repair, ChecksumIoInterceptor verifier) {
     Supplier<Optional<ChecksumSubsystem>> unshared =
         cluster.isShared() ? Optional::empty : checksums::kept;
@@ -486,8 +486,9 @@ public final class MirrorArray implements Closeable {
 
   /**
    * Returns the block device through which clients access the array. The device's minimum block
-   * size is the {@linkplain #sectorBytes sector size}. However, the minimum block size is 1 if the
-   * array has 512-byte sectors and needs no alignment. Closing the device does nothing.
+   * size is the array's {@linkplain #sectorBytes sector size}. As an exception, an array with
+   * 512-byte sectors needs no alignment and reports a minimum block size of 1. Closing the device
+   * does nothing.
    */
   public BlockDevice device() {
     return device(sectorBytes() > SectorRange.SECTOR_BYTES ? sectorBytes() : 1);
@@ -724,8 +725,8 @@ public final class MirrorArray implements Closeable {
 
   /**
    * Schedules a new sector size, which is recorded when the array stops. The change is skipped if
-   * other nodes are using the array when it stops. The data is not converted. If the array records
-   * md's logical block size, that value changes too.
+   * other nodes are using the array when it stops. The data is not converted. If the superblocks
+   * also store Linux md's own logical block size, that field is updated too.
    *
    * @param bytes 512, 1024, 2048 or 4096
    * @throws ArrayException if {@link #checkSectorSize} rejects the size
@@ -771,7 +772,7 @@ public final class MirrorArray implements Closeable {
   /**
    * Computes the checksums of recently written blocks, for at most a few seconds. For an unshared
    * array, {@link #close} calls this method. For a shared array, call this method before acquiring
-   * the token (the cluster lock that serializes changes to the array).
+   * the cluster lock that serializes changes to the array (the token).
    */
   public void finishChecksums() {
     new ShutdownChecksumUpdater(checksums.work(), scrubbing, cluster, env.ticker()).run();

@@ -76,7 +76,7 @@ public final class Scrubbing {
     this.checksums = checksums;
   }
 
-  /** Selects the source of the data for a repair. */
+  /** A choice of which copy, if any, is used to repair a mismatch. */
   public sealed interface Correction {
     /** Only compares, and repairs nothing. */
     record Off() implements Correction {}
@@ -88,8 +88,8 @@ public final class Scrubbing {
     record Mend() implements Correction {}
 
     /**
-     * Repairs a block like {@link Mend} if the checksums identify the correct copy. Any other block
-     * is repaired from the member that serves reads, so that readers see no change.
+     * Repairs a block like {@link Mend} if the checksums identify the correct copy. Otherwise, the
+     * block is repaired from the member that serves reads, so that readers see no change.
      */
     record FromReader() implements Correction {}
 
@@ -108,8 +108,9 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns the next range to check from the given sector. The range is at most one read unit,
-   * extended to whole member sectors, and is empty at the end of the array.
+   * Returns the next range to check, starting at the given sector. The range ends at the next 1 MiB
+   * boundary or at the end of the array, rounded up to a whole member sector. The range is empty if
+   * the given sector is at the end of the array.
    */
   public SectorRange next(long from) {
     long size = sizeSectors();
@@ -126,8 +127,8 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns an upcoming range to check. The range covers at least the given number of sectors,
-   * because its end is rounded up to a boundary that {@link #next} uses.
+   * Returns an upcoming range to check. The end of the range is rounded up to match the ranges that
+   * {@link #next} returns, so the range may be longer than requested.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long size = sizeSectors();
@@ -294,8 +295,8 @@ public final class Scrubbing {
   }
 
   /**
-   * Removes a repaired range from the damage record. Whatever data a repair leaves in the range
-   * counts as correct.
+   * Removes a repaired range from the record of damaged sectors. After a repair, the data in the
+   * range is accepted as correct, whichever copy it came from.
    */
   private void acceptDamage(SectorRange range) {
     checksums.wrongData().stamps().changed(range);

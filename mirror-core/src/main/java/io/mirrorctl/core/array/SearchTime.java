@@ -5,9 +5,7 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.time.Duration;
 
-/**
- * The policy that limits how long a node keeps announcing a new disk that another node cannot find.
- */
+/** The policy for how long a node that is adding a disk keeps asking the other nodes to find it. */
 @FunctionalInterface
 public interface SearchTime {
   /**
@@ -20,7 +18,7 @@ public interface SearchTime {
   Duration REST = Duration.ofMillis(500);
 
   /**
-   * Waits until the nodes should be asked again.
+   * Waits until it is time to ask the other nodes again whether they have found the new disk.
    *
    * @param unseen the refusal of the node that has not found the disk
    * @throws IOException if the timeout has expired or the requesting client has disconnected;
@@ -28,7 +26,9 @@ public interface SearchTime {
    */
   void await(RefusedByPeerException unseen) throws IOException;
 
-  /** Returns a policy that retries for {@link #LIMIT}. */
+  /**
+   * Returns a policy that keeps retrying until the default timeout ({@link #LIMIT}) has elapsed.
+   */
   static SearchTime limited(Env env) {
     long end = env.millis() + LIMIT.toMillis();
     return unseen -> {

@@ -12,9 +12,9 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A final pass that recomputes out-of-date checksums before a node stops. On disk, a flag marks
- * each checksum page that contains out-of-date checksums. Only this node knows which blocks of a
- * flagged page are affected. Without this pass, all blocks of a flagged page would lose their
- * checksums when the node stops.
+ * each checksum page that contains out-of-date checksums. The flag covers the whole page, and only
+ * this node knows which checksums in it are out of date. Without this pass, all checksums in a
+ * flagged page would be lost when the node stops.
  *
  * <p>Threading: one thread, after the clients have stopped.
  */

@@ -141,8 +141,8 @@ public final class SyncWork {
   }
 
   /**
-   * Returns whether a change of members is waiting for the current sync pass to end. A change of
-   * members makes the current pass outdated.
+   * Returns whether a change to the array's members is waiting for the current sync pass to end. A
+   * pass is valid only for the set of members with which it started.
    */
   public boolean isHeld() {
     return syncGate.isHeld();

@@ -84,7 +84,9 @@ final class BitmapPageBatchWriter {
    */
   private int waiting;
 
-  /** Whether a batch should begin even if it has no waiter. */
+  /**
+   * Whether the next batch of bitmap pages should be written even if no caller is waiting for it.
+   */
   private boolean requested;
 
   /**
@@ -143,10 +145,10 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Registers an asynchronous write that waits for the given condition. The write is notified when
-   * the condition holds or when a page write fails. The condition must become true once the
-   * scheduled pages are durable. The caller must also call {@link #requestWrite} to have the pages
-   * written.
+   * Registers an asynchronous data write that must wait until its bitmap bits are durable. The
+   * waiting write is notified when {@code durable} returns true, or when a bitmap page cannot be
+   * written. The {@code durable} condition must be true once all scheduled bitmap pages have
+   * reached the disks. The caller must also call {@link #requestWrite} to have the pages written.
    */
   void whenDurable(BooleanSupplier durable, BitmapWaiter write) {
     firstWrites.add(durable, write);
@@ -288,8 +290,8 @@ final class BitmapPageBatchWriter {
 
   /**
    * Writes batches of bitmap pages, and then starts the data writes that were waiting for the last
-   * batch. The data writes start last because a disk may block them, which would delay the next
-   * batch.
+   * batch. Starting a data write can block this thread, so doing that earlier could delay the next
+   * batch of bitmap pages.
    */
   private void run() {
     try {
@@ -325,9 +327,10 @@ final class BitmapPageBatchWriter {
   }
 
   /**
-   * Fills a batch with the scheduled pages, if a caller is waiting or has requested a write. If
-   * this method throws, the batch has already begun, and the caller must {@linkplain #end end} the
-   * batch as failed. If a failed batch were never ended, all waiting callers would block forever.
+   * Fills a batch with the pages that are due to be written. A batch begins only if a caller is
+   * waiting for a write or has requested one. If this method throws an exception, the caller must
+   * still {@linkplain #end end} the batch and report it as failed. Without that call, the threads
+   * that are waiting for the batch would block forever.
    */
   private boolean begin(List<BitmapPage> batch) {
     lock.lock();

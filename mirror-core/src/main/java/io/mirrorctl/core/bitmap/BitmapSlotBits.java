@@ -10,14 +10,14 @@ import java.util.Arrays;
 import java.util.BitSet;
 
 /**
- * Two in-memory copies of a bitmap slot's bits. The first copy holds the desired bits. The second
- * copy holds the bits that are known to be durable on every member.
+ * Two in-memory copies of a bitmap slot's bits. The first copy holds the bits as they should be on
+ * disk. The second copy holds the bits that are known to be durable on every member.
  *
  * <p>A page image is a snapshot of a bitmap page, encoded for writing to disk. A bit is
- * <em>stable</em> if it is set in both the newest page image and the newest durable page image. A
- * stable bit is still set after a crash, even if the crash interrupts a page write. A bit stops
- * being stable as soon as a page write that clears it is prepared. A bit becomes stable when a page
- * write that sets it is durable.
+ * <em>stable</em> if it is set on disk and is also set in the latest image prepared for its page. A
+ * stable bit is still set after a crash, even if the crash interrupts a page write. When a bit is
+ * cleared, it stops being stable as soon as its page is prepared for writing. When a bit is set, it
+ * becomes stable only after its page has been written durably.
  *
  * <p>Threading: the bitmap's lock guards this class, but any thread may call {@link #areStable}.
  * Each page has at most one write in flight.
@@ -85,8 +85,8 @@ final class BitmapSlotBits {
   }
 
   /**
-   * Sets the given bits in a 64-bit word, ignoring bits past the last chunk. Returns the bits that
-   * were not ignored.
+   * Sets the given bits in one 64-bit word of the bitmap, ignoring any that lie past the last
+   * chunk. Returns those of the given bits that belong to existing chunks.
    */
   long merge(int word, long ones) {
     long valid = ones & validBits(word);
@@ -145,7 +145,10 @@ final class BitmapSlotBits {
     return true;
   }
 
-  /** Returns whether all set bits in the given word are stable. */
+  /**
+   * Returns whether every bit that is set in the given word is certain to still be set on disk
+   * after a crash.
+   */
   boolean isStableWord(int word) {
     return (bits[word] & ~stable[word]) == 0;
   }

@@ -15,18 +15,18 @@ public interface BitmapStorage {
    * durable on all members that have not failed. The pages may be written in any order. The array
    * handles member failures; an exception means that the pages are not durable.
    *
-   * <p>A member that fails during this call may lack the new bits. After a crash, the failed member
-   * appears to be in sync unless the other members' superblocks have recorded the failure. An
-   * implementation must handle a member that lacks the new bits in one of two ways. It can record
-   * the failure in the superblocks before any data is written to the newly marked chunks.
-   * Alternatively, assembly and re-add can load the bits from every member that appeared to be in
-   * sync, not just from one member.
+   * <p>A member that fails during this call may lack the new bits. If the node crashes before the
+   * superblocks record the failure, that member still appears to be in sync, but its bitmap is
+   * incomplete. An implementation must guard against an incomplete bitmap in one of two ways. One
+   * way is to record the failure in the superblocks before any data is written to the newly marked
+   * chunks. The other way is for assembly and re-add to merge the bitmaps of all members that
+   * appear to be in sync.
    *
-   * <p>This method is never called concurrently. This method always runs on a thread of {@link
-   * io.mirrorctl.core.env.Env#io}, and that thread is never interrupted. This method must not wait
-   * for the bitmap. If a member failure requires bitmap updates, another thread makes the updates
-   * after this method returns. If an implementation abandons a write to a failed member, the
-   * write's buffer may later be overwritten with newer data.
+   * <p>This method is never called concurrently. It always runs on a thread of {@link
+   * io.mirrorctl.core.env.Env#io}, which is never interrupted. This method must not wait for the
+   * bitmap. If a member failure requires bitmap updates, another thread makes the updates after
+   * this method returns. An implementation may stop waiting for a write to a failed member, but the
+   * buffer of that write may then be overwritten with newer data.
    */
   void writePages(List<BitmapPage> pages) throws IOException;
 

@@ -54,8 +54,8 @@ final class BitmapWaitQueue {
   }
 
   /**
-   * Handles a failed write of bitmap pages. Every queued data write falls back to waiting on a
-   * thread, even if that write needs other pages.
+   * Handles a failed write of bitmap pages. All data writes leave this queue and wait on threads
+   * instead, including those that do not need the failed pages.
    */
   void failed() {
     parked.forEach(one -> ready.add(_ -> one.write.unmarked()));
@@ -63,8 +63,8 @@ final class BitmapWaitQueue {
   }
 
   /**
-   * Starts the writes that are ready. If a file system is frozen, this method may block until the
-   * file system is thawed.
+   * Starts the writes that have finished waiting for the bitmap. If a file system is frozen, this
+   * method may block until the file system is thawed.
    */
   void begin() {
     Consumer<Batch> next = ready.poll();

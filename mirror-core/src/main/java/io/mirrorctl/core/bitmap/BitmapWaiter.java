@@ -3,9 +3,9 @@ package io.mirrorctl.core.bitmap;
 import io.mirrorctl.core.block.Batch;
 
 /**
- * An asynchronous write that is waiting for the bits of its chunks to become durable. The bitmap
- * already counts the write as in flight. The waiter is notified of the outcome exactly once. The
- * methods of this interface must not block.
+ * An asynchronous write that must wait until its chunks are durably marked in the write-intent
+ * bitmap. The bitmap already counts the write as in flight. The waiter is notified of the outcome
+ * exactly once. The methods of this interface must not block.
  */
 public interface BitmapWaiter {
   /**
@@ -16,8 +16,8 @@ public interface BitmapWaiter {
   void marked(Batch batch);
 
   /**
-   * Called when the bits could not be made durable. The bitmap counts the write as in flight until
-   * {@code endWrite} is called.
+   * Called when the bitmap bits for the write could not be made durable. The bitmap counts the
+   * write as in flight until {@code endWrite} is called.
    */
   void unmarked();
 }

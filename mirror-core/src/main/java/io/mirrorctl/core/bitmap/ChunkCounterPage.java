@@ -9,17 +9,17 @@ import java.lang.invoke.VarHandle;
  * bits and consists of two flags and a count.
  *
  * <p>The count is 0 if the chunk's bit is clear. The count is 1 or 2 if the chunk has no writer but
- * its bit is still set. A periodic task, the sweep, clears the bits of idle chunks. A count above 2
- * is the number of writers plus 2. A count of 1 can mean that the chunk has not been written since
- * the last sweep pass. The count is also 1 if the chunk's bit was set {@linkplain
- * SequentialWritePredictor ahead of a predicted write}. If either flag is set, the count is at
- * least 2. After any activity on a chunk, the sweep therefore needs two passes to clear the chunk's
- * bit.
+ * its bit is still set. While a chunk is being written, its count is the number of writers plus 2.
+ * A periodic task, the sweep, lowers the count of an idle chunk from 2 to 1, and clears the bit on
+ * its next pass. The count is also 1 if the chunk's bit was set {@linkplain
+ * SequentialWritePredictor ahead of a predicted write}. While a chunk is flagged as needing or
+ * undergoing a resync, its count is at least 2. After any write or resync, a chunk's bit is
+ * therefore cleared no earlier than the second sweep.
  *
  * <p>Threading: a thread must hold the bitmap's lock to change a counter to zero or from zero. Any
  * thread may change a counter from one nonzero value to another, using compare-and-set. A page is
- * dropped only when all its counters are zero. A dropped page is never used again, because raising
- * any of its counters from zero requires the bitmap's lock.
+ * discarded only when all its counters are zero. A thread that still refers to a discarded page
+ * cannot use it by mistake, because a zero counter can be raised only under the bitmap's lock.
  */
 final class ChunkCounterPage {
   static final int CHUNKS = 2048;
@@ -42,9 +42,9 @@ final class ChunkCounterPage {
   private final short[] words = new short[CHUNKS];
 
   /**
-   * Whether the periodic sweep that clears idle bits must scan this page. The scan is needed if the
-   * page may contain an idle chunk. A chunk is idle if its count is 1 or 2 and its counter has no
-   * flag set.
+   * Whether this page may contain an idle chunk, so that the next sweep must scan it for bits to
+   * clear. A chunk is idle if its bit is still set but it has no writer (a count of 1 or 2) and
+   * neither flag is set.
    */
   private volatile boolean pending;
 
@@ -57,8 +57,8 @@ final class ChunkCounterPage {
   }
 
   /**
-   * Counts the first writer of a chunk whose counter is zero. The caller must hold the bitmap's
-   * lock.
+   * Records the start of a write to a chunk whose counter is still zero. The caller must hold the
+   * bitmap's lock.
    */
   void beginFirst(int index) {
     boolean wasZero = change(index, 0, 3);
@@ -87,8 +87,8 @@ final class ChunkCounterPage {
   }
 
   /**
-   * Decrements the number of writers. Returns whether the count was at its maximum before this
-   * call.
+   * Decrements the number of writers of a chunk. Returns true if the chunk had the maximum number
+   * of writers before this call.
    */
   boolean end(int index, boolean needed) {
     while (true) {
@@ -105,7 +105,10 @@ final class ChunkCounterPage {
     }
   }
 
-  /** Sets NEEDED, even on a zero counter. The caller must hold the bitmap's lock. */
+  /**
+   * Sets the NEEDED flag, which marks a chunk for copying, even if the chunk's counter is zero. The
+   * caller must hold the bitmap's lock.
+   */
   void need(int index) {
     while (true) {
       int word = word(index);
@@ -157,8 +160,8 @@ final class ChunkCounterPage {
   }
 
   /**
-   * Lowers the count from 1 to 0 for a chunk that has been idle long enough. The caller must hold
-   * the bitmap's lock.
+   * Lowers a chunk's counter from 1 to 0, once the chunk has been idle long enough for its bit to
+   * be cleared. The caller must hold the bitmap's lock.
    */
   boolean clear(int index) {
     return change(index, 1, 0);

@@ -14,14 +14,15 @@ import java.util.concurrent.locks.ReentrantLock;
  * <p>A write whose bits are already durable takes no lock. Two rules prevent a lock-free write from
  * racing with the sweep that clears idle bits.
  *
- * <p>First, a write must hold the lock to increment a chunk's counter from zero. A write that finds
- * the counter at zero also sets the chunk's bit again under the lock. A write that finds a nonzero
- * counter increments it with compare-and-set, which prevents the sweep from clearing the bit.
+ * <p>First, a write must hold the lock to increment a chunk's counter from zero. While it holds the
+ * lock for this purpose, the write also sets the chunk's bit again. If the counter is already
+ * nonzero, the write increments it with compare-and-set, which prevents the sweep from clearing the
+ * bit.
  *
- * <p>Second, a bit counts as durably set (stable) until its bitmap page is encoded with the bit
- * cleared. A page is encoded with a cleared bit only under the lock, and only if the chunk's
- * counter is zero. Once a write has incremented a chunk's counter, the chunk's bit therefore cannot
- * go from stable to unstable.
+ * <p>Second, a bit counts as durably set (stable) until a bitmap page that clears it is prepared
+ * for writing. A page that clears a chunk's bit is prepared only under the lock, and only if the
+ * chunk's counter is zero. Once a write has incremented a chunk's counter, it can therefore rely on
+ * a stable bit to stay stable.
  *
  * <p>A writer waits if a counter is at its maximum. Each write increments its counters in ascending
  * chunk order, so waiting writers cannot deadlock.
@@ -52,8 +53,8 @@ final class ChunkWriteTracker {
   }
 
   /**
-   * Counts a write like {@link #start(long, long)}. The caller decides whether this write is used
-   * to predict sequential writes.
+   * Registers the start of a write, like {@link #start(long, long)}. The caller decides whether
+   * this write is used to predict sequential writes.
    *
    * @param leads whether the write may extend a run of sequential writes
    */

@@ -8,18 +8,19 @@ import java.util.concurrent.locks.ReentrantLock;
 /**
  * The periodic sweep that clears the bits of chunks that have been idle for a while.
  *
- * <p>When a chunk becomes idle, its counter is 2. One pass of the sweep lowers the counter to 1,
- * and a later pass lowers it to 0 and clears the bit. Nothing but the sweep lowers a counter to 1.
- * A counter that is 1 both before and after a flush therefore proves that the chunk was neither
- * written nor copied in between. The flush has made the data of every unchanged chunk durable on
- * all members. A counter can also rise to 1 during the flush, if the chunk's bit is set {@linkplain
- * SequentialWritePredictor ahead of a predicted write}. A bit that was set only for a predicted
- * write is also safe to clear, because the chunk has not been written since the bit was set.
+ * <p>Each chunk has a counter, which is 2 when the chunk becomes idle. One pass of the sweep lowers
+ * the counter to 1, and a later pass lowers it to 0 and clears the bit. Only the sweep ever lowers
+ * a counter to 1. If a chunk's counter is 1 both before and after a flush, the chunk was therefore
+ * neither written nor copied in between. The flush has then made the chunk's data durable on all
+ * members. A counter can also rise from 0 to 1 during the flush, when the bitmap sets a bit
+ * {@linkplain SequentialWritePredictor ahead of a predicted write}. Clearing a bit that was set in
+ * advance is safe too, because the predicted write has not happened yet.
  *
- * <p>If a write has ended since the previous pass, the sweep writes a new trace ({@link
- * io.mirrorctl.core.format.RollbackDetectionCounter}) to the members. The sweep also writes a new
- * trace (the counter that detects a rollback) before it clears bits. A rollback of a disk can
- * therefore go undetected only if the disk lacks nothing but the data written since the last pass.
+ * <p>The sweep also updates the trace, a counter that reveals a disk restored from a snapshot
+ * ({@link io.mirrorctl.core.format.RollbackDetectionCounter}). The sweep writes a new counter value
+ * to the members if any write has ended since the previous pass, and also before it clears bits. A
+ * restored disk can therefore go unnoticed only if all of its missing data was written after the
+ * last pass.
  *
  * <p>Threading: the caller ensures that one pass runs at a time. A pass holds the bitmap's lock for
  * one page of counters at a time.
@@ -44,7 +45,10 @@ final class IdleBitmapBitCleaner {
     this.trail = trail;
   }
 
-  /** Lowers every idle counter by one step, and writes the pages in which bits were cleared. */
+  /**
+   * Lowers the counter of every idle chunk by one, and writes the bitmap pages in which this
+   * cleared bits.
+   */
   void pass() throws IOException {
     boolean isQuiet = !trail.writeTraces();
     step(anyToClear() ? prepareToClear() : OptionalLong.empty());
@@ -151,7 +155,10 @@ final class IdleBitmapBitCleaner {
     }
   }
 
-  /** Lowers the idle counters of one page. The caller must hold the lock. */
+  /**
+   * Counts down the counters of the idle chunks in one page, and clears the bits that have been
+   * idle long enough. The caller must hold the lock.
+   */
   private void step(int number, ChunkCounterPage page, OptionalLong permission) {
     if (counters.page(number) != page) {
       return; // The array has shrunk.

@@ -5,8 +5,8 @@ import java.util.HashSet;
 import java.util.Set;
 
 /**
- * A set of flags, one per chunk. Only a successful copy of a chunk clears the chunk's flag, and the
- * copy must have started after the flag was set.
+ * The set of chunks that are waiting to be copied, stored as one flag per chunk. A flag is cleared
+ * only by a successful copy that started after the flag was set.
  *
  * <p>Threading: any thread.
  */

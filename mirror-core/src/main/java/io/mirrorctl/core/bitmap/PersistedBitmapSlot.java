@@ -30,16 +30,16 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   private final BitSet cleared = new BitSet();
 
   /**
-   * The number of times that the slot was copied to a new member. When a page is encoded, the
-   * current count is saved in {@link #encodedAfter}.
+   * The number of times that this bitmap slot has been copied to a new member. Whenever a bitmap
+   * page is encoded for writing, {@link #encodedAfter} saves this number for that page.
    */
   private int copies;
 
   private final Map<Integer, Integer> encodedAfter = new HashMap<>();
 
   /**
-   * The newest trace (the counter that detects a rollback). The members already have this trace, or
-   * its write is in flight.
+   * The newest trace (the counter that detects a rollback). This value has been written to the
+   * members or is being written now.
    */
   private RollbackDetectionCounter trace = RollbackDetectionCounter.NONE;
 
@@ -61,8 +61,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
 
   /**
    * Whether the slot has been idle for a while. In an idle slot, the rollback detection counter
-   * (trace) does not advance. Even an old snapshot of a member may therefore contain the newest
-   * counter value.
+   * (trace) does not advance. A member that is restored from an old snapshot may therefore still
+   * have the current counter value.
    */
   private volatile boolean idle;
 
@@ -90,8 +90,8 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Starts writing traces (counters that detect a rollback). Counting continues from the value that
-   * was found on the members.
+   * Starts writing the trace, a counter that reveals a member that was restored from a snapshot.
+   * The trace continues from the value that was found on the members.
    *
    * @param atLeast the sequence number of the next trace, unless {@code found} requires a higher
    *     number
@@ -125,9 +125,9 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Marks the slot as idle because no data has been written since the last update of the trace (the
-   * rollback detection counter). The next data write must wait until a new value of the trace
-   * counter is durable.
+   * Marks the slot as idle, which means that no data has been written since its rollback detection
+   * counter (trace) last advanced. Before data is written again, a new value of that counter must
+   * be durable.
    */
   void markIdle() {
     idle = isTraced();
@@ -149,9 +149,9 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Writes two new traces (counters that detect a rollback) to all members, one after the other.
-   * This method returns when both traces are durable. A crash can make a member lose at most one
-   * trace. A member that lacks both traces is therefore out of date.
+   * Increments the rollback detection counter (the trace) twice, and writes it to all members each
+   * time. This method returns when both writes are durable. A crash can cost a member at most one
+   * of the two writes. A member that has missed both writes must therefore be out of date.
    */
   void writeTraces() throws IOException {
     if (isTraced()) {
@@ -169,10 +169,10 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Sets the {@code cleared} field of the next trace to the sequence number of the durable trace. A
-   * trace is a counter that reveals whether a member was rolled back. If a member's trace has
-   * reached the {@code cleared} number, the member has the data of every chunk whose bit was
-   * cleared.
+   * Records in the next trace that bitmap bits have been cleared. A trace is a counter in the
+   * bitmap slot that reveals whether a member was rolled back. This method sets the trace's {@code
+   * cleared} field to the latest sequence number that is durable. A member whose own sequence
+   * number is at least {@code cleared} has current data in all chunks whose bits were cleared.
    */
   void clearsBehindTrace() {
     trace = new RollbackDetectionCounter(trace.number(), trace.before(), durableTrace.number());
@@ -236,7 +236,10 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
     return commit.requestWrite();
   }
 
-  /** Starts the requested write, if a thread is available. The caller must not hold the lock. */
+  /**
+   * Starts writing the scheduled bitmap pages in the background, if a thread is available. The
+   * caller must not hold the lock.
+   */
   void startWriter() {
     try {
       commit.startWriter();
@@ -286,8 +289,9 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Returns whether bits may be cleared at the given event count. The result is based on the
-   * durable state of all members: the bitmap header and the rollback-detection counter (trace).
+   * Returns whether bits may be cleared at the given event count. Before bits are cleared, the
+   * updated bitmap header must be durable on all members. The updated trace (the counter that
+   * detects a rollback) must also be durable on all members.
    */
   boolean isClearedAtLeast(long events) {
     return durableHeader != null
@@ -325,9 +329,9 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Copies all pages for a new member. A page write that is already in flight does not reach the
-   * new member. A page that was in flight during the copy must therefore be written again before it
-   * counts as durable.
+   * Copies all bitmap pages to a new member. A page write that is already in flight does not reach
+   * the new member. If a page was being written during the copy, it therefore counts as durable
+   * only after it has been written again.
    */
   void copyTo(WriteIntentBitmap.PageSink sink) throws IOException {
     copies++;

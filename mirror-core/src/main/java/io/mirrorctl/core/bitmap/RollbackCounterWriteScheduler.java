@@ -6,17 +6,17 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A scheduler that decides when a bitmap slot writes a trace (the counter that detects a rollback)
- * to the members. A trace is written on every sweep of the bitmap. A trace is also written when a
- * client flushes, if the cost is low. In both cases, a trace is written only if data has been
- * written since the previous trace.
+ * A scheduler that decides when a bitmap slot's rollback detection counter (the trace) is written
+ * to the members. The counter is written on every periodic sweep of the bitmap. The counter is also
+ * written when a client flushes, provided that this adds little to the time spent on flushes. In
+ * both cases, the write is skipped if no data has been written since the counter's last update.
  *
  * <p>Threading: thread-safe.
  */
 final class RollbackCounterWriteScheduler {
   /**
-   * Limits the cost of writing traces (counters that detect a rollback). Flushes spend at most
-   * about 1/SHARE of their time on traces.
+   * The limit on the time spent writing traces (counters that detect a rollback). These writes take
+   * at most about 1/SHARE of the time of flushes.
    */
   private static final int SHARE = 20;
 
@@ -26,14 +26,14 @@ final class RollbackCounterWriteScheduler {
   private final AtomicBoolean flushing = new AtomicBoolean();
 
   /**
-   * Whether a data write has completed since the last trace update started. The trace is the
-   * counter that detects a rollback.
+   * Whether a data write has completed since the last update of the rollback detection counter (the
+   * trace) began.
    */
   private volatile boolean writtenSinceTrace;
 
   /**
-   * The earliest ticker time at which a flush may write a trace (the counter that detects a
-   * rollback).
+   * The earliest ticker time at which a flush may write the next value of the trace (the counter
+   * that detects a rollback).
    */
   private volatile long dueAt;
 
@@ -76,9 +76,9 @@ final class RollbackCounterWriteScheduler {
   }
 
   /**
-   * Writes new traces (counters that detect a rollback), and returns when they are durable. The new
-   * traces distinguish the current members from any snapshot that predates the last completed
-   * write.
+   * Writes new values of the rollback detection counters (traces), and returns when they are
+   * durable. Afterwards, a member can be recognized as rolled back if it is restored from a
+   * snapshot that lacks the last completed write.
    *
    * @return false if no data was written since the last trace
    */

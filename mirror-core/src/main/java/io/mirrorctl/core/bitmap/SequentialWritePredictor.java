@@ -3,26 +3,29 @@ package io.mirrorctl.core.bitmap;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A predictor that sets the bitmap bits of the chunks that will probably be written next. A
- * sequential writer therefore does not wait at each new chunk.
+ * A predictor that sets the bitmap bits of the chunks that will probably be written next. Because
+ * the bits are already set, a sequential writer does not wait for a bitmap update at each new
+ * chunk.
  *
- * <p>A run is a series of consecutive chunks that were all written since the bitmap was last swept
- * for idle bits. The predictor expects a run to continue. For a run of N chunks, the predictor sets
- * the bits of the next N chunks, up to 64 MiB. Prediction therefore causes only limited extra
- * resync after a crash: at most as much data as clients had recently written.
+ * <p>The predictor looks for runs of consecutive chunks that were all written since the last sweep
+ * (the periodic pass that clears idle bits). It assumes that a client that has written consecutive
+ * chunks will also write the following ones. After a client has written N consecutive chunks, the
+ * predictor sets the bits of the next N chunks, up to 64 MiB. Wrong predictions add to the resync
+ * after a crash, but never more data than clients had recently written.
  *
- * <p>When the predictor sets a chunk's bit, the chunk's counter is 1 until the chunk is written. A
- * chunk that was written since the last sweep never has a counter of 1. A chunk therefore does not
- * count toward a run merely because the predictor set its bit. The first write to a predicted chunk
- * shows how far the sequential writer has advanced. If a predicted chunk is not written, the next
- * sweep may clear its bit.
+ * <p>The predictor recognizes the chunks whose bits it has set in advance by their counters, which
+ * stay at 1 until a client writes there. A counter of 1 is never confused with a recent write,
+ * because a write leaves the counter above 1 until the next sweep. The predictor therefore does not
+ * mistake its own predictions for client writes. The first write to a predicted chunk shows how far
+ * the sequential writer has advanced. If a prediction was wrong, the next sweep may clear the
+ * unused bit.
  *
  * <p>Threading: thread-safe.
  */
 final class SequentialWritePredictor {
   /**
    * The maximum distance, in bytes, by which the predictor sets bits ahead of a sequential writer.
-   * A resync copies this much data in a few tenths of a second.
+   * At this limit, the extra bits lengthen a resync by only a few tenths of a second.
    */
   private static final long MAX_BYTES = 64 << 20;
 
@@ -77,9 +80,9 @@ final class SequentialWritePredictor {
   }
 
   /**
-   * Sets more bits ahead of a sequential writer. The writer is about to wait for a bitmap page
-   * anyway, so the extra bits are written in the same batch as that page. The caller must hold the
-   * lock.
+   * Sets the bits of further chunks that a sequential writer is expected to reach. The extra bits
+   * share a batch with the bitmap page for which the writer has to wait anyway. The caller must
+   * hold the lock.
    */
   void setBits(long first, long last) {
     int run = run(first);
@@ -106,7 +109,10 @@ final class SequentialWritePredictor {
     return run;
   }
 
-  /** Returns whether the writer has used half of the bits that the predictor set in advance. */
+  /**
+   * Returns whether a sequential writer has advanced halfway through the chunks whose bits were set
+   * ahead of it.
+   */
   private boolean isDue(long last, int run) {
     for (long chunk = last + 1; chunk <= last + (run + 1) / 2; chunk++) {
       if (counters.isZero(chunk)) {

@@ -27,11 +27,12 @@ import java.util.function.UnaryOperator;
  * The write-intent bitmap of one slot. The bitmap records the chunks in which the array's members
  * may differ.
  *
- * <p>Contract: the bits of a write's chunks are durable on every member from {@link #startWrite} to
- * {@link #endWrite}. After the write, the bits stay set until a flush of all data completes with
- * all roles in sync. A bit on disk may be set unnecessarily, but a bit is never wrongly clear. If a
- * client writes sequentially, the bitmap sets bits ahead of the client. A chunk that has to be
- * copied is called <em>needed</em>, and keeps its bit until the copy has succeeded.
+ * <p>Contract: between {@link #startWrite} and {@link #endWrite}, the bits that cover the write are
+ * durably set on every member. After the write, the bits stay set until all data has been flushed
+ * while the array is fully in sync. A bit on disk may be set unnecessarily, but it is never clear
+ * when it should be set. If a client writes sequentially, the bitmap sets the bits of the following
+ * chunks in advance. A chunk that has to be copied is called <em>needed</em>, and keeps its bit
+ * until the copy has succeeded.
  *
  * <p>Units: ranges are in 512-byte sectors from the start of the array's data, and chunks are
  * numbered from 0. A range that extends past the end of the array is rejected with {@link
@@ -60,12 +61,15 @@ public final class WriteIntentBitmap {
   private final ReentrantLock sweeping = new ReentrantLock();
 
   /**
-   * The chunks that have writes with an unknown outcome; see {@link #hasUntrackedWrites}. A chunk's
-   * flag is set before the chunk is marked as needing a copy.
+   * The chunks that have writes with an unknown outcome; see {@link #hasUntrackedWrites}. A chunk
+   * is added to this set before it is marked as needing a copy.
    */
   private final PendingCopyChunkSet untracked = new PendingCopyChunkSet();
 
-  /** The chunks that were at the end of the array when it grew, and are therefore partly new. */
+  /**
+   * The chunks that straddle a former end of the array, so that growing the array added new sectors
+   * to them.
+   */
   private final PendingCopyChunkSet extended = new PendingCopyChunkSet();
 
   private final BitmapChunkCounterTable counters;
@@ -121,9 +125,9 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Merges the given bits into this bitmap, even if they predate a recent resize of the bitmap. In
-   * other respects, this method works like {@link #load(ByteBuffer)}. Bits past the current end of
-   * the bitmap are ignored.
+   * Merges the given bits into this bitmap, even if they were saved before the bitmap was resized.
+   * In other respects, this method works like {@link #load(ByteBuffer)}. Bits past the current end
+   * of the bitmap are ignored.
    */
   public void load(BitmapGeometry of, ByteBuffer bits) {
     load(of, bits, false);
@@ -175,7 +179,7 @@ public final class WriteIntentBitmap {
     }
   }
 
-  /** Marks a chunk as needing a copy. The caller must hold the lock. */
+  /** Marks a chunk as needing to be copied between the members. The caller must hold the lock. */
   private void need(long chunk) {
     counters.ensurePageOf(chunk).need(BitmapChunkCounterTable.indexOf(chunk));
   }
@@ -198,8 +202,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Like {@link #startWrite}, but never waits. The write is counted only if its data may be written
-   * to the members immediately.
+   * Starts a write like {@link #startWrite}, but never waits. The bitmap registers the write only
+   * if it can go to the members immediately.
    *
    * @return true if the write was counted, in which case one {@link #endWrite} must follow; false
    *     means only that {@link #startWrite} might have to wait
@@ -213,8 +217,9 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Starts a write like {@link #startWrite}, but asynchronously. This method applies only if the
-   * bits of the write's chunks are not yet durable. The next {@link Batch#submit} writes the bits.
+   * Starts a write like {@link #startWrite}, but asynchronously. This method handles only writes
+   * that must wait for their bitmap bits to become durable. The bits are written to disk by the
+   * next call to {@link Batch#submit}.
    *
    * @param write the callback to notify when the bits are durable or cannot be made durable; in
    *     both cases one {@link #endWrite} must follow
@@ -249,8 +254,8 @@ public final class WriteIntentBitmap {
 
   /**
    * Records that a flush has made all writes of a client durable. This method occasionally writes a
-   * trace ({@code RollbackDetectionCounter}) to the members. The trace reveals a member that has
-   * been rolled back to an older state.
+   * {@code RollbackDetectionCounter} (a trace) to the members. A member that is later rolled back
+   * to an older state can be recognized by its outdated counter.
    */
   public void flushed() {
     traceScheduler.flushed();
@@ -302,8 +307,9 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Returns whether the in-sync members may differ in a chunk that needs a copy. If the in-sync
-   * members may differ, the chunk also has to be copied between them.
+   * Returns whether the in-sync members may hold different data in a chunk that is marked for
+   * copying. A chunk that may differ has to be copied between the in-sync members too, not only to
+   * members that are being rebuilt.
    */
   public boolean mayDiffer(long chunk) {
     return untracked.get(chunk) || extended.get(chunk);
@@ -337,8 +343,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Records the end of a chunk's copy. If the copy failed, the chunk must be copied again. The
-   * chunk must also be copied again if {@link #endWrite}, {@link #markNeeded} or {@link
+   * Records that an attempt to copy a chunk has ended. If the copy failed, the chunk must be copied
+   * again. The chunk must also be copied again if {@link #endWrite}, {@link #markNeeded} or {@link
    * #markDirtyNeeded} marked it during the copy. Does nothing for a chunk that is not being copied.
    *
    * @param copied true if all members that currently receive writes hold the same data
@@ -353,8 +359,9 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Marks the chunks of a range as needing a copy, once their bits are durable. If this method
-   * throws, the last chunks of the range are not marked.
+   * Sets the bits of a range's chunks durably, and then marks those chunks as needing to be copied
+   * between members. If this method throws an exception, the chunks at the end of the range remain
+   * unmarked.
    */
   public void markNeeded(SectorRange range) throws IOException {
     if (!range.isEmpty()) {
@@ -389,8 +396,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Marks every dirty chunk as needing a copy, because a member may have lost unflushed writes.
-   * This method must be called before another flush succeeds on the affected member.
+   * Marks every dirty chunk for resync, because a member may have lost unflushed writes. The caller
+   * must call this method before that member's next successful flush.
    */
   public void markDirtyUntracked() {
     needDirtyChunks(false);
@@ -418,10 +425,10 @@ public final class WriteIntentBitmap {
 
   /**
    * Runs one pass that clears the bits of idle chunks. Call this method every daemon_sleep seconds.
-   * A chunk's bit is cleared by the second pass after the chunk was last written or copied. If the
-   * array is not in sync when a bit is due to be cleared, a later pass clears the bit. A pass
-   * clears bits only after all members have been flushed. Before bits are cleared, events_cleared
-   * in the durable header must also equal the superblock's event count.
+   * After a chunk is written or copied, it takes two passes to clear its bit. If the array is not
+   * in sync when a bit is due to be cleared, a later pass clears the bit. A pass clears bits only
+   * after all members have been flushed. Before any bit is cleared, the events_cleared field of the
+   * on-disk bitmap header must also match the event count in the superblock.
    */
   public void sweep() throws IOException {
     sweepWith(IdleBitmapBitCleaner::pass);
@@ -521,9 +528,9 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Fills the buffer, from 0 to its limit, with the current image of page 0. The caller may write
-   * the image to a member at any time, but the image must arrive before any later page write. Bits
-   * do not count as durable just because this image was written.
+   * Fills the buffer, from 0 to its limit, with the current contents of bitmap page 0. The caller
+   * may write this copy to a member at any time, provided that it reaches the disk before any newer
+   * page write. Writing this copy does not cause the bitmap to treat any bits as durable.
    */
   public void copyFirstPage(ByteBuffer into) {
     update(() -> slot.copyPage(0, into));

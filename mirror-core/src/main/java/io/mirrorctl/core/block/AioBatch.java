@@ -10,10 +10,10 @@ import java.util.Optional;
 import java.util.function.BooleanSupplier;
 
 /**
- * A batch of disk requests that are submitted to the kernel with a single io_submit. A frozen file
- * system can block some requests. The batch submits the requests that may block last, with one call
- * per file system. If one file system blocks the caller, another thread {@linkplain #moveRest
- * submits} the requests for the remaining file systems.
+ * A batch of disk requests that are submitted to the kernel with a single io_submit. Submitting a
+ * request can block if its file system is frozen. Requests that might block are therefore submitted
+ * after all others, in a separate call for each file system. If one file system blocks the caller,
+ * another thread {@linkplain #moveRest submits} the requests for the remaining file systems.
  */
 final class AioBatch implements Batch {
   static final int RWF_DSYNC = 0x2;
@@ -36,8 +36,8 @@ final class AioBatch implements Batch {
   private static final ByteBuffer EMPTY_BUFFER = ByteBuffer.allocateDirect(0);
 
   /**
-   * The value in {@link #blockers} for requests that cannot block the caller. These requests are
-   * submitted first.
+   * The value that {@link #blockers} holds for a request that can be submitted without blocking.
+   * These requests are submitted first.
    */
   static final long NON_BLOCKING = -1;
 
@@ -62,8 +62,8 @@ final class AioBatch implements Batch {
   private int count;
 
   /**
-   * Whether the requests may block on different file systems or disks. If a batch spans several
-   * file systems, one blocked file system can delay the requests to the others.
+   * Whether the requests go to more than one file system or disk on which they could block. If a
+   * batch spans several file systems, one blocked file system can delay the requests to the others.
    */
   private boolean severalBlockers;
 
@@ -87,16 +87,16 @@ final class AioBatch implements Batch {
   private int callsSeen;
 
   /**
-   * The length of the pause, in batches, that follows a timed-out wait for completions. During the
-   * pause, another thread delivers the completions.
+   * The number of batches for which the submitting thread stops polling for completions after a
+   * wait has timed out. Another thread delivers the completions of those batches.
    */
   private static final int PAUSE = 16;
 
   private int pause;
 
   /**
-   * The AIO context whose completions the submitting thread delivers itself, a few at a time. The
-   * field is null if the submitting thread has no context to deliver from.
+   * The AIO context that the submitting thread is polling for completions, a few at a time. The
+   * field is null while the submitting thread is not polling any context.
    */
   private AioContext kept;
 
@@ -274,9 +274,9 @@ final class AioBatch implements Batch {
   }
 
   /**
-   * Selects the next group of requests to submit, and returns the size of the group. The
-   * non-blocking requests form the first group, and each later group contains the requests to one
-   * file system or disk.
+   * Selects the next group of requests to submit, and returns the size of the group. The requests
+   * that cannot block are submitted first. The remaining requests are grouped by the file system or
+   * disk that they access.
    */
   private synchronized int choose() {
     calls++;
@@ -384,7 +384,10 @@ final class AioBatch implements Batch {
       return unavoidable || transfer.isWrite() ? file.fileSystem() : AioBatch.NON_BLOCKING;
     }
 
-    /** Records the result of a request that {@link #blockerOf} classified as non-blocking. */
+    /**
+     * Records the result of a request that was submitted as non-blocking, on the advice of {@link
+     * #blockerOf}.
+     */
     void recordNonBlockingResult(Transfer transfer, int result) {
       // For a durable write, the unsupported flag may be RWF_DSYNC instead.
       if (Errno.EOPNOTSUPP.is(result) && !transfer.isDurable()) {

@@ -31,13 +31,14 @@ public final class AioEngine implements Closeable {
   private static final int MIN_REQUESTS = 128;
 
   /**
-   * The maximum wait for a second completion, in nanoseconds. A mirrored write produces two
-   * completions at about the same time.
+   * The maximum time in nanoseconds to wait for a second I/O completion after the first. The wait
+   * pays off because the two copies of a mirrored write complete at about the same time.
    */
   private static final long COALESCE_NANOS = 200_000;
 
   /**
-   * How long a thread waits for the requests that it submitted itself. Few requests take longer.
+   * How long a thread waits for its own requests to complete before it leaves the wait to another
+   * thread. Few requests take longer.
    */
   private static final long OWN_WAIT_NANOS = 20_000_000;
 
@@ -56,10 +57,7 @@ public final class AioEngine implements Closeable {
 
   private final AioRequestTable places;
 
-  /**
-   * The batches that are currently being submitted and whose submission could block on any one of
-   * several files.
-   */
+  /** The batches that are being submitted now and that could block on more than one file. */
   private final Set<AioBatch> submitting = ConcurrentHashMap.newKeySet();
 
   /** A callback for the completion of one request. */
@@ -68,7 +66,9 @@ public final class AioEngine implements Closeable {
     void ended(int result);
   }
 
-  /** The completions that remain after {@link #deliverSome}. */
+  /**
+   * The result that tells whether any completions are still undelivered after {@link #deliverSome}.
+   */
   enum Remaining {
     NOTHING,
     /** More completions remain for the next call. */
@@ -123,9 +123,10 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Returns an empty batch that also accepts writes to files. The batch's {@link Batch#submit}
-   * method may block for as long as a file system is frozen. While a submit is blocked, requests to
-   * other disks still start if {@link #assistBlockedThreads} is called periodically.
+   * Returns an empty batch that accepts writes to regular files as well as to block devices. The
+   * batch's {@link Batch#submit} method may block for as long as a file system is frozen. Call
+   * {@link #assistBlockedThreads} periodically, so that a blocked submission does not delay the
+   * requests to other disks.
    */
   public Batch batchThatMayWait() {
     return new AioBatch(this, true);
@@ -145,9 +146,9 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Takes over the work of threads that are blocked on a disk. A thread counts as blocked if it has
-   * been waiting for the same disk since the previous call of this method. Another thread submits
-   * the blocked thread's remaining requests and delivers the completions.
+   * Hands the work of threads that are blocked on a disk to other threads. A thread counts as
+   * blocked if it has been waiting for the same disk since the previous call of this method. A
+   * helper thread submits the blocked thread's remaining requests and delivers the completions.
    */
   public void assistBlockedThreads() {
     for (AioBatch held : submitting) {
@@ -210,7 +211,8 @@ public final class AioEngine implements Closeable {
 
   /**
    * Returns the calling thread's own batch. The caller must leave the batch empty after use. A
-   * virtual thread lives for only one task, so it gets a batch that cannot submit file I/O.
+   * virtual thread is too short-lived to own a batch, so it gets a simpler one that cannot submit
+   * file I/O.
    *
    * @return the batch, or empty if this host does not allow Linux AIO
    */
@@ -221,9 +223,10 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Returns the calling thread's own batch, which may block like a batch from {@link
-   * #batchThatMayWait}. The caller must leave the batch empty after use. On a virtual thread or
-   * without Linux AIO, the batch does not support files.
+   * Returns the I/O batch that belongs to the calling thread. Using the batch may block the thread,
+   * as with a batch from {@link #batchThatMayWait}. The caller must leave the batch empty after
+   * use. The batch cannot take file I/O if the caller is a virtual thread or if Linux AIO is
+   * unavailable.
    */
   public static Batch ofThreadThatMayWait() {
     return Thread.currentThread().isVirtual() ? Batch.withoutFiles() : Shared.BLOCKING_BATCH.get();
@@ -237,14 +240,17 @@ public final class AioEngine implements Closeable {
     return common;
   }
 
-  /** Returns the pool of AIO contexts for threads that deliver their own completions. */
+  /**
+   * Returns the pool of AIO contexts for threads that wait for the requests that they submitted
+   * themselves.
+   */
   ContextPool own() {
     return own;
   }
 
   /**
-   * Returns the pool of AIO contexts for threads that alternate between submitting requests and
-   * delivering completions.
+   * Returns the pool of AIO contexts for threads that both submit requests and deliver the
+   * completions themselves.
    */
   ContextPool busy() {
     return busy;
@@ -282,8 +288,8 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Delivers the completions from the calling thread's own AIO context. If some requests are slow,
-   * another thread waits for them, so that no disk blocks the calling thread.
+   * Delivers the completions from the calling thread's own AIO context. Slow requests are left to
+   * another thread, so that a slow disk cannot block the calling thread.
    */
   void deliverOwn(AioContext context, ContextPool from) {
     if (context.deliverAll(OWN_WAIT_NANOS, ends)) {
@@ -294,9 +300,9 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Delivers some completions from one of the {@link #busy} contexts. The calling thread must be
-   * the thread that submitted the requests. If no completion arrives in time, another thread takes
-   * over the wait.
+   * Delivers some I/O completions from an AIO context that belongs to the {@link #busy} pool. The
+   * calling thread must be the thread that submitted the requests. If no completion arrives in
+   * time, another thread takes over the wait.
    *
    * @param nanos how long to wait for a completion
    * @return the state of the remaining completions. The caller keeps the context only if the result
@@ -321,7 +327,10 @@ public final class AioEngine implements Closeable {
     return Remaining.TOLD_ELSEWHERE;
   }
 
-  /** Makes another thread deliver the completions of all requests in flight in the context. */
+  /**
+   * Hands the AIO context to another thread, which delivers the completions of all its requests in
+   * flight.
+   */
   void deliverOnOtherThread(AioContext context, ContextPool from) {
     env.ioWhenPossible(() -> {
       boolean _ = context.deliverAll(0, ends);
@@ -356,19 +365,22 @@ public final class AioEngine implements Closeable {
    * produces two completions at about the same time. If many requests are in flight, delivering
    * several completions together costs no more than delivering one. Waiting for several completions
    * can take a long time if one of the disks is slow. If a wait for several completions times out,
-   * the policy temporarily delivers completions one by one. Each further timeout lengthens the
-   * period of one-by-one delivery.
+   * the policy temporarily delivers completions one by one. With each further timeout, the policy
+   * waits longer before it tries to combine completions again.
    *
    * <p>Threading: confined to one thread.
    */
   static final class CompletionCoalescer {
     /**
-     * The maximum number of consecutive waits in which completions are delivered individually. The
-     * coalescer backs off to individual delivery when a wait for several completions times out.
+     * The limit on how long coalescing of completions stays off, counted in waits. Coalescing is
+     * turned off for a while whenever a wait for several completions times out.
      */
     private static final int MAX_SKIPPED_WAITS = 1023;
 
-    /** The number of waits that will run without coalescing after the next timeout. */
+    /**
+     * How many waits will collect only one completion each, after the next wait for several
+     * completions times out.
+     */
     private int backoff = 1;
 
     private int waitsToSkip;
@@ -401,8 +413,8 @@ public final class AioEngine implements Closeable {
     }
 
     /**
-     * Returns the number of completions to wait for, assuming that all requests take about the same
-     * time.
+     * Returns how many I/O completions to collect in one wait, given the number of requests in
+     * flight. The calculation assumes that all requests take about the same time.
      */
     static int of(int requests) {
       return requests == 2 ? 2 : Math.clamp(requests / 4, 1, 8);

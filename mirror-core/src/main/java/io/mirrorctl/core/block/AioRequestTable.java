@@ -8,12 +8,12 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReferenceArray;
 
 /**
- * A table of numbered slots for the AIO requests that the kernel is processing. Each slot keeps its
- * request's buffer from being freed. The kernel identifies a completed request only by its slot
- * number.
+ * A table of numbered slots for the AIO requests that the kernel is processing. Each slot holds a
+ * reference to its request's buffer, so that the buffer is not freed. The kernel identifies a
+ * completed request only by its slot number.
  *
- * <p>Threading: thread-safe. The table is lock-free because it is used twice for every request, to
- * acquire and to release a slot.
+ * <p>Threading: thread-safe. Every request both acquires and releases a slot, so the table is
+ * lock-free for speed.
  */
 final class AioRequestTable {
   private static final int NONE = -1;
@@ -28,9 +28,9 @@ final class AioRequestTable {
   private final AtomicIntegerArray next;
 
   /**
-   * The first free slot in the low 32 bits, and a version counter in the high 32 bits. The version
-   * counter prevents the ABA problem: while one thread reads the first slot's successor, another
-   * thread may take and release that slot.
+   * The head of the free list. The low 32 bits hold the first free slot, and the high 32 bits hold
+   * a version counter. The counter prevents the ABA problem, in which a compare-and-set misses that
+   * another thread has taken and returned the same slot.
    */
   private final AtomicLong first = new AtomicLong(NONE & 0xffffffffL);
 

@@ -155,7 +155,10 @@ public final class AlignedBuffers {
     @GuardedBy("this")
     private int count;
 
-    /** The lowest number of idle buffers since {@link #spare} was last called. */
+    /**
+     * The lowest value that the idle buffer count has reached since the last call to {@link
+     * #spare}.
+     */
     @GuardedBy("this")
     private int fewest;
 

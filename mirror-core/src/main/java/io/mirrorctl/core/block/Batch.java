@@ -44,8 +44,9 @@ public interface Batch {
 
   /**
    * Submits the batch like {@link #submit}, for a thread that keeps many transfers in flight. The
-   * calling thread delivers some completions now, and the rest in later calls of this method. If no
-   * completion arrives in time, another thread delivers the completions.
+   * calling thread runs the completion callbacks of some transfers now, and the rest in later calls
+   * of this method. If no transfer completes in time, another thread takes over running the
+   * callbacks.
    *
    * @param nanos how long to wait for a completion
    * @return whether the caller must call this method again, because no other thread delivers the

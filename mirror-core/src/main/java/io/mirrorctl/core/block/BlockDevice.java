@@ -113,8 +113,8 @@ public interface BlockDevice extends Closeable {
   @FunctionalInterface
   interface Update {
     /**
-     * Replaces the range's current contents with its new contents. This method is called once, and
-     * other users of the range wait until it returns.
+     * Changes the range's data in place in the given buffer. This method is called once, and other
+     * users of the range wait until it returns.
      *
      * @param held the whole range, from position 0 to the limit; the position and limit after the
      *     call are ignored
@@ -127,9 +127,9 @@ public interface BlockDevice extends Closeable {
   void flush() throws IOException;
 
   /**
-   * Returns how many times acknowledged but unflushed writes may have been lost. The count never
-   * decreases. A failed flush reports lost writes to only one user of the device, whereas {@link
-   * LostWriteReporter} reports them to every user.
+   * Returns how many times the device may have lost writes that were acknowledged but not yet
+   * flushed. The count never decreases. A failed flush informs only its own caller of a loss,
+   * whereas {@link LostWriteReporter} informs every user of the device.
    */
   default long losses() {
     return 0;
@@ -178,8 +178,9 @@ public interface BlockDevice extends Closeable {
   }
 
   /**
-   * Checks whether the device's path still leads to the storage that is open. The check may wait
-   * for a file system or a server, but transfers no data. Wrappers need not pass the call on.
+   * Checks whether the device's path still refers to the storage that was opened. The check may
+   * wait for a file system or a server, but transfers no data. A device that wraps another device
+   * is not required to delegate this method.
    *
    * @return sentences that explain why a restart would not find the storage, or empty if no reason
    *     is known

@@ -13,12 +13,12 @@ import java.util.function.BooleanSupplier;
 
 /**
  * The discard and zeroing operations of a block device. To punch a hole, this class zeroes the
- * range with a device command that may unmap the range. Punching a hole fails if the device has no
- * command that zeroes and unmaps. Plain zeroing keeps the range mapped. If the device has no
- * zeroing command, the kernel performs plain zeroing by writing zeroes. A node that holds a lease
- * zeroes a range in steps, and checks the lease before each step. A discard request is executed by
- * punching a hole, because the device's own discard command leaves the contents of the range
- * undefined.
+ * range with a device command that may also unmap it. Punching a hole fails if the device cannot
+ * zero and unmap a range with one command. Ordinary zeroing, unlike punching a hole, leaves the
+ * range allocated. If the device has no zeroing command, the kernel writes zeroes to the range
+ * instead. A node that holds a lease zeroes a range in steps, and checks the lease before each
+ * step. A discard request is executed by punching a hole, because the device's own discard command
+ * leaves the contents of the range undefined.
  */
 final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
   private static final int PUNCH = FALLOC_PUNCH_HOLE | FALLOC_KEEP_SIZE;
@@ -30,8 +30,8 @@ final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
   }
 
   /**
-   * Returns the discard and zeroing operations for a block device. The operations use trim on
-   * devices where only trimming deallocates storage.
+   * Returns the discard and zeroing operations for a block device. If the device can free storage
+   * only through TRIM, the operations use TRIM.
    */
   static ThinProvisioningOperations of(FileStatus device, DeviceAccess access, DiskCalls calls) {
     DiskDiscardCapabilities queue = DiskDiscardCapabilities.of(device);
@@ -44,10 +44,11 @@ final class BlockDeviceThinProvisioning implements ThinProvisioningOperations {
   }
 
   /**
-   * Selects the discard and zeroing operations for a device's request queue. Zeroing by trimming
-   * needs many system calls: it trims the range and then overwrites any data that is not zero. A
-   * node that stalls between two system calls could later overwrite newer data from other nodes.
-   * Zeroing by trimming is therefore used only with exclusive access to the disk.
+   * Selects the discard and zeroing operations for a device's request queue. One way to zero a
+   * range is to trim it and then overwrite whatever is still not zero, which takes many system
+   * calls. If a node stalled between two of those calls, it could later overwrite data that other
+   * nodes had written in the meantime. Zeroing by trimming is therefore used only with exclusive
+   * access to the disk.
    */
   static ThinProvisioningOperations of(
       DiskDiscardCapabilities queue, DeviceAccess access, BooleanSupplier readsZeroes) {

@@ -4,15 +4,15 @@ import java.io.IOException;
 import java.util.function.BooleanSupplier;
 
 /**
- * A check of whether a client is still waiting for the requests that it sent on one connection.
- * Overlapping requests can delay a request. While a request is delayed, the client may abandon the
- * connection, resend the request through another connection, and then send newer requests.
+ * A check of whether a client is still waiting for the requests that it sent on one connection. A
+ * write can be delayed, for example by other requests for the same range. During the delay, the
+ * client may give up on the connection, resend the write on another one, and then write newer data.
  *
- * <p>When a thread executes a client's write with {@link #run}, the write first locks its range.
- * The array checks the lease after all other waits, just before the write starts. After the lease
- * check, newer writes wait until the checked write has completed. A long range of zeroes is written
- * in pieces, with a lease check for each piece. For asynchronous transfers, {@link
- * Transfer#mayBegin} checks the lease.
+ * <p>A write that a thread executes with {@link #run} first locks its range. The array checks the
+ * lease as the last step before the write starts, when nothing else can delay it. Once a write has
+ * passed the check, newer writes wait for it to complete. A long range of zeroes is written in
+ * pieces, with a lease check for each piece. For asynchronous transfers, {@link Transfer#mayBegin}
+ * checks the lease.
  */
 public final class ClientLivenessLease {
   private static final ScopedValue<ClientLivenessLease> CURRENT = ScopedValue.newInstance();

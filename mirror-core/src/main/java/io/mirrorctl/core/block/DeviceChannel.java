@@ -139,7 +139,10 @@ public final class DeviceChannel implements SeekableByteChannel {
     return device.sizeBytes();
   }
 
-  /** Throws an {@link IOException} if the size is smaller than that of the device. */
+  /**
+   * Throws an {@link IOException} if the requested size is smaller than the device, which cannot be
+   * truncated.
+   */
   @Override
   public synchronized DeviceChannel truncate(long size) throws IOException {
     checkArgument(size >= 0, "the size must not be negative, but is %s", size);

@@ -14,19 +14,22 @@ import java.util.Set;
 import java.util.function.BooleanSupplier;
 
 /**
- * The discard and zeroing operations for a block device that can deallocate storage only with a
- * discard. The device reads as zeroes wherever a discard has deallocated storage. The device's
- * zeroing commands, if it has any, do not deallocate storage.
+ * The discard and zeroing operations for a block device on which discarding is the only way to
+ * deallocate storage. Deallocated ranges of the device read as zeroes. The device's zeroing
+ * commands, if it has any, do not deallocate storage.
  *
- * <p>A discard is only advisory: the device chooses which parts of the range to deallocate. The
- * device may silently skip some parts, such as partial pool blocks or ranges that another user is
- * reading. This class therefore reads the whole range after a discard, and writes zeroes over any
- * data that is not zero.
+ * <p>A discard is only advisory: the device chooses which parts of the range to deallocate. For
+ * example, the device may silently skip partly covered blocks of a thin pool, or ranges that
+ * another user is reading. This class therefore reads the whole range after a discard, and writes
+ * zeroes over any data that is not zero.
  */
 final class DiscardBasedThinProvisioning implements ThinProvisioningOperations {
   private static final int READ_BYTES = 1 << 20;
 
-  /** The granularity at which zeroes are written, which is the smallest block size of a pool. */
+  /**
+   * The granularity at which zeroes are written, equal to the smallest block size that a thin pool
+   * can have.
+   */
   private static final int PIECE = 64 << 10;
 
   private static final MemorySegment ZEROES = Arena.global().allocate(PIECE).asReadOnly();

@@ -13,11 +13,11 @@ import java.util.stream.Stream;
  *
  * <p>All disks of an array must return the same data after a trim. An array therefore offers trim
  * only if every member can zero a range without physically writing zeroes ({@link
- * DeviceFeature#DISCARD_ZEROES}). A device can zero ranges without writing if {@link #givesBack} is
- * true. SATA SSDs and thin volumes may skip parts of a trimmed range. If one of these devices
- * promises to return zeroes, {@link BlockDeviceThinProvisioning} handles it with {@link
- * DiscardBasedThinProvisioning}. The command {@code mirrorctl help trim} shows users the conditions
- * for trim support.
+ * DeviceFeature#DISCARD_ZEROES}). The {@link #givesBack} flag shows whether a device can zero a
+ * range by deallocating it. SATA SSDs and thin volumes may skip parts of a trimmed range. If a SATA
+ * SSD or thin volume promises that deallocated ranges read as zeroes, {@link
+ * BlockDeviceThinProvisioning} delegates to {@link DiscardBasedThinProvisioning}. The command
+ * {@code mirrorctl help trim} shows users the conditions for trim support.
  *
  * @param zeroes whether the device has a command to write zeroes
  * @param givesBack whether the zeroing command deallocates storage instead of writing all the

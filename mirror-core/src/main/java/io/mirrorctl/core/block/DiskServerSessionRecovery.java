@@ -6,9 +6,9 @@ import java.util.Optional;
 /**
  * The operations that let a node abandon its pending requests to a disk server. A node needs these
  * operations when it can no longer reach the server but other nodes can. First, the disconnected
- * node reports its {@link #lost} session. Second, another node asks the server to terminate ({@link
- * #cut}) the lost session. Finally, the disconnected node may {@link #abandon} its pending
- * requests.
+ * node calls {@link #lost} to identify its lost session, and reports that session. Second, another
+ * node calls {@link #cut} to make the server terminate the lost session. Finally, the disconnected
+ * node may {@link #abandon} its pending requests.
  *
  * <p>Threading: thread-safe.
  */
@@ -21,9 +21,9 @@ public interface DiskServerSessionRecovery {
   Optional<LostSession> lost();
 
   /**
-   * Makes the server terminate a session of another node, and the earlier sessions of the same
-   * device. After this method returns, no request of the terminated sessions reaches the disk.
-   * Later sessions are not affected. Blocks for at most a few seconds.
+   * Makes the server terminate one of another node's sessions, together with all earlier sessions
+   * that the same client device opened. After this method returns, no request of the terminated
+   * sessions reaches the disk. Later sessions are not affected. Blocks for at most a few seconds.
    *
    * @throws IOException if the termination is not confirmed; thrown immediately if this device has
    *     no connection

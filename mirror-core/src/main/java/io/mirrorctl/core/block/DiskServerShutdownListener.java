@@ -7,13 +7,19 @@ package io.mirrorctl.core.block;
  * <p>The methods are called by one thread at a time and must not block.
  */
 public interface DiskServerShutdownListener {
-  /** A user's response to the announcement. */
+  /** A client's response when a disk server announces its shutdown. */
   enum Vote {
-    /** The user needs a moment to stop using the disk. */
+    /** The client is still using the disk and needs a moment to stop. */
     IN_USE,
-    /** The disk holds the last current copy, and another copy is being rebuilt from it. */
+    /**
+     * The disk is still needed, because it holds the only up-to-date copy of the data and is the
+     * source of a rebuild.
+     */
     REBUILDING,
-    /** The client no longer needs the disk, or would gain nothing if the shutdown were delayed. */
+    /**
+     * The server may shut down, because the client no longer needs the disk or would gain nothing
+     * from a delay.
+     */
     PROCEED
   }
 

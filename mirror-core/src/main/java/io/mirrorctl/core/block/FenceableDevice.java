@@ -17,8 +17,8 @@ public interface FenceableDevice extends BlockDevice {
      */
     DONE,
     /**
-     * The device could not notify the storage of the fence. The device will notify the storage
-     * before sending its next request.
+     * The storage has not been told yet which nodes to fence, because the attempt failed. The
+     * device will send the fencing request before its next I/O request.
      */
     BEFORE_USE,
     /** The storage cannot fence, because it cannot identify the node that sends a request. */

@@ -95,8 +95,8 @@ final class FileLocks {
   }
 
   /**
-   * Excludes QEMU writers. If this method races with a QEMU process that wants to write, at least
-   * one of the two sees the other's locks.
+   * Prevents QEMU from writing to the file. If a QEMU process tries to lock the file for writing at
+   * the same moment, at least one side detects the conflict.
    */
   private static void keepQemuOut(int fd, FileStatus file, String name) throws DeviceException {
     if (!lock(fd, name, Libc.LOCK_READ, QEMU_DENIES_WRITES, 1)
@@ -107,9 +107,9 @@ final class FileLocks {
   }
 
   /**
-   * Returns the offset of the byte that a cluster locks. The offset is relative to the start of the
-   * lock region. The offset is at least 2 and never selects the region's last byte, so the locked
-   * byte has neighbors on both sides.
+   * Returns the offset of the byte that the nodes of the given cluster lock. The offset is relative
+   * to the start of the lock region. The first two bytes and the last byte of the region are never
+   * chosen, so the locked byte has neighbors on both sides.
    */
   private static long byteOf(String cluster) {
     long hash = Hashing.sha256().hashString(cluster, StandardCharsets.UTF_8).asLong();

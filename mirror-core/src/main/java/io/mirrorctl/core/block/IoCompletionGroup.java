@@ -5,9 +5,9 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A group of I/O completions that one thread delivers together. Some work, such as sending replies,
- * is common to all completions in a group. The common work is deferred and runs once, after the
- * last completion.
+ * A group of I/O completions that one thread delivers together. Some follow-up work, such as
+ * sending replies, can be done once for the whole group. Work of that kind is deferred until the
+ * last completion has been delivered.
  */
 public final class IoCompletionGroup {
   private static final System.Logger LOG = System.getLogger(IoCompletionGroup.class.getName());

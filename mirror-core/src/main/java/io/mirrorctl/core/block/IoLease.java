@@ -17,9 +17,9 @@ public interface IoLease {
   void await() throws DeviceException;
 
   /**
-   * Waits like {@link #await}; call this method before submitting a request. The request counts as
-   * in flight until {@link #returned} is called. The count lets another thread wait until no
-   * request is in flight.
+   * Waits like {@link #await}, and then counts one request as in flight. Call this method before
+   * submitting a request. The request counts as in flight until {@link #returned} is called.
+   * Requests are counted so that another thread can wait until all of them have completed.
    */
   default void submit() throws DeviceException {
     await();
@@ -52,8 +52,8 @@ public interface IoLease {
   default void abandonedReturned() {}
 
   /**
-   * Reports a write that completed after the lease had ended permanently. The late write may have
-   * reached the disk when the other nodes already considered this node stopped.
+   * Reports a write that completed after the lease had ended permanently. By the time this write
+   * reached the disk, the other nodes may have assumed that this node had stopped writing.
    */
   void reportLateWrite(String device, SectorRange range);
 }

@@ -6,11 +6,11 @@ import java.util.Optional;
 /**
  * A write that a cluster node sends to a member disk. The write may consist of several steps, such
  * as system calls or messages to a server. A node can stall between two steps for so long that its
- * lease expires. The stalled node's next step could overwrite newer data from other nodes. A device
- * therefore checks the lease before each step that modifies data.
+ * lease expires. If the node then continued the write, it could overwrite newer data from other
+ * nodes. A device therefore checks the lease before each step that modifies data.
  *
  * <p>Threading: the thread that runs the write obtains this object from {@link #current}. Any
- * thread may perform a step.
+ * thread may perform a step of the write.
  */
 public final class LeaseCheckedWrite {
   /**
@@ -57,8 +57,8 @@ public final class LeaseCheckedWrite {
   }
 
   /**
-   * Returns whether the write may have modified data. If the device never checked the lease, the
-   * write is assumed to have modified data.
+   * Returns whether the write may have modified data. The result is true if the device never
+   * checked the lease, because nothing then prevented the write.
    */
   boolean mayHaveBegun() {
     return begun || !refused;

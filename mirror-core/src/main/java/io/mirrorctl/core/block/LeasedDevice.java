@@ -52,7 +52,8 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
 
   /**
    * Abandons the requests in flight, because the disk is unresponsive or no node uses it any more.
-   * Threads that wait for this node's I/O to complete will ignore the abandoned requests.
+   * A thread that waits for all of this node's I/O to complete does not wait for abandoned
+   * requests.
    */
   public void leaveBehind() {
     requests.abandon();
@@ -179,8 +180,8 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
   }
 
   /**
-   * Fences other nodes without checking this node's lease. No lease check is needed, because the
-   * storage has fenced any node that lost its lease and rejects that node's requests.
+   * Fences other nodes without checking this node's lease. The check is unnecessary: a node that
+   * has lost its lease is itself fenced, so the storage rejects its requests.
    */
   @Override
   public Fence fence(Map<Integer, Long> victims) throws IOException {
@@ -242,8 +243,8 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
     private int inFlight;
 
     /**
-     * A group of requests that are abandoned together. The lease counts these requests as in flight
-     * until the group is abandoned.
+     * A group of requests that are abandoned together. Once the group is abandoned, the lease no
+     * longer counts its requests as in flight.
      */
     static final class RequestGroup {
       private int requests;
@@ -262,7 +263,7 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
       return counted();
     }
 
-    /** Like {@link #submit}, but returns empty if it would have to wait. */
+    /** Admits a request as {@link #submit} does, but returns empty instead of waiting. */
     Optional<RequestGroup> trySubmit() {
       return lease.trySubmit() ? Optional.of(counted()) : Optional.empty();
     }
@@ -291,7 +292,10 @@ public final class LeasedDevice extends DelegatingBlockDevice implements Fenceab
       return inFlight > 0;
     }
 
-    /** Removes the current in-flight requests from the lease's request count. */
+    /**
+     * Stops counting the requests that are now in flight, so that the lease no longer waits for
+     * them.
+     */
     void abandon() {
       int left;
       synchronized (this) {

@@ -39,8 +39,8 @@ public final class LostWriteReporter {
   }
 
   /**
-   * Returns the number of write-loss events that either have been reported to the user or need no
-   * report.
+   * Returns how many of the device's write losses this tracker has already dealt with. The count
+   * includes the reported losses and those that needed no report.
    */
   public long reportedLosses() {
     return reportedLosses.get();
@@ -50,8 +50,8 @@ public final class LostWriteReporter {
    * Makes the user's earlier writes durable.
    *
    * <p>Failure: the flush fails with {@link IoFailure#VOLATILE_LOSS} if some of the user's earlier
-   * writes may have been lost. Every other flush also fails with {@code VOLATILE_LOSS} if it
-   * started before the loss was first reported.
+   * writes may have been lost. All flushes that are already in progress when a loss is first
+   * reported also fail with {@code VOLATILE_LOSS}.
    */
   public void flush() throws IOException {
     long before = reportedLosses.get();

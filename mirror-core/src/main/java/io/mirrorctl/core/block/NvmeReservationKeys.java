@@ -94,7 +94,10 @@ final class NvmeReservationKeys {
     return report().keys();
   }
 
-  /** Returns whether the key is registered and all registrants hold the reservation. */
+  /**
+   * Returns whether the key is registered and the namespace has a Write Exclusive - All Registrants
+   * reservation.
+   */
   boolean isHeldBy(long key) throws DeviceException {
     Report report = report();
     return report.type() == DiskReservations.WRITE_EXCLUSIVE_ALL_REGISTRANTS

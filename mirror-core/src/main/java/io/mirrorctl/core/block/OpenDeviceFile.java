@@ -238,10 +238,10 @@ record OpenDeviceFile(
   }
 
   /**
-   * Checks that a shared disk is not mounted. The check opens the disk exclusively for a moment. A
-   * node cannot keep a shared disk open exclusively, so it checks only once, after locking the
-   * disk. The nodes of a cluster take turns running the check, because one node's exclusive open
-   * would look like a mount to another node.
+   * Checks that a shared disk is not mounted. The check opens the disk exclusively for a moment.
+   * Other nodes need the disk too, so a node cannot keep it open exclusively and checks only once,
+   * after locking it. The nodes take turns running the check, because one node would mistake
+   * another's exclusive open for a mount.
    */
   private static void checkNotMounted(int fd, Path path, FileStatus file) throws DeviceException {
     int alone;
@@ -273,15 +273,14 @@ record OpenDeviceFile(
   }
 
   /**
-   * The file systems that are known to execute requests faithfully. Each file system is identified
-   * by its statfs(2) magic number.
+   * The file systems that are known to carry out every request in full. Each file system is
+   * identified by its statfs(2) magic number.
    *
-   * <p>Other file systems, including FUSE and network file systems, pass requests to a server. The
-   * server behind a file system may do less than was requested. For example, QEMU's FUSE export
-   * treats hole punching as a hint and keeps the data. A FUSE server may also ignore the flag that
-   * marks a write as durable. On an unlisted file system, the device writes zeroes explicitly and
-   * flushes with separate calls. The device also reports every range on an unlisted file system as
-   * allocated.
+   * <p>FUSE, network file systems and others pass requests to a server, which may carry them out
+   * only in part. For example, QEMU's FUSE export treats hole punching as a hint and keeps the
+   * data. A FUSE server may also ignore the flag that marks a write as durable. If its file system
+   * is not listed here, a device writes zeroes explicitly and flushes with separate calls. A device
+   * on an unlisted file system also reports every range as allocated.
    */
   enum FileSystem {
     EXT(0xef53, true),
@@ -317,8 +316,8 @@ record OpenDeviceFile(
 
     /**
      * Returns whether the file is local, which means that only this host's kernel serves it. In a
-     * local file, holes read as zeroes and can be distinguished from data, and a flush covers the
-     * writes of all users.
+     * local file, holes read as zeroes and can be distinguished from data. Flushing a local file
+     * also covers the writes of every other process that uses it.
      */
     boolean isLocal() {
       return this != OTHER;

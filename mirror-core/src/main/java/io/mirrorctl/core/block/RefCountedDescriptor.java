@@ -26,8 +26,8 @@ class RefCountedDescriptor {
   private final CountDownLatch unused = new CountDownLatch(1);
 
   /**
-   * Whether the thread in {@code close} has stopped waiting. Once this flag is set, the last system
-   * call in flight must close the file.
+   * Whether {@code close} has stopped waiting for the system calls in flight. Once this flag is
+   * set, the thread that finishes the last system call must close the file.
    */
   private volatile boolean left;
 
@@ -66,8 +66,8 @@ class RefCountedDescriptor {
   /**
    * Records the end of a system call. The file is closed by the thread that waits in {@link
    * #close}, not by the thread that makes the last system call. Closing a file on a failing disk
-   * can block for a long time. The last system call may come from the thread that delivers all
-   * completions, and that thread must not block.
+   * can block for a long time. The thread that delivers all I/O completions must never block, and
+   * it may be the one that makes the last system call.
    */
   void leave() {
     if (users.decrementAndGet() == CLOSED) {

@@ -190,8 +190,8 @@ public final class ReservationFencedDisk implements FenceableDevice {
   }
 
   /**
-   * Unregisters this node when its last request has completed. The other nodes therefore do not
-   * have to fence this node on the disk.
+   * Removes this node's reservation key from the disk after the node's last request has completed.
+   * Once the key is removed, the other nodes do not have to fence this node on this disk.
    */
   private void leave(DiskCalls calls) {
     try {
@@ -208,10 +208,10 @@ public final class ReservationFencedDisk implements FenceableDevice {
   }
 
   /**
-   * Tries to unregister this node, and returns false if the attempt must be repeated. Reservation
-   * keys have a {@code guards} flag, which is set after a node has been fenced. At least one
-   * flagged key must stay registered on the disk. Nodes that have the {@code guards} flag therefore
-   * unregister one at a time.
+   * Tries to remove this node's reservation key from the disk, and returns false if the attempt
+   * must be repeated. Once a node has been fenced, the other nodes set the {@code guards} flag in
+   * their keys. At least one key with the {@code guards} flag must stay registered on the disk. To
+   * avoid removing the last flagged key, nodes with flagged keys unregister one at a time.
    */
   private boolean tryLeave(DiskReservations last) throws DeviceException {
     ReservationKey leaving = own.busy(true);
@@ -281,10 +281,10 @@ public final class ReservationFencedDisk implements FenceableDevice {
   }
 
   /**
-   * Performs one step of fencing, and returns whether the victims can no longer write and have no
-   * requests in flight. A victim may still have requests in flight after another node has removed
-   * the victim's key. The node that performs a fence keeps the {@code busy} flag set in its own key
-   * until the victim's requests have ended.
+   * Performs one step of fencing the given nodes. Returns true once those nodes can no longer write
+   * and have no requests in flight. A missing reservation key does not prove that a node is fenced,
+   * because its earlier requests may still be in flight. The node that removes the key therefore
+   * sets the {@code busy} flag in its own key until those requests have ended.
    */
   private boolean fenceStep(Map<Integer, Long> victims) throws DeviceException {
     List<ReservationKey> keys = refreshKeys();

@@ -81,8 +81,8 @@ public record ReservationKey(
   }
 
   /**
-   * Returns whether this key belongs to one of the given nodes. The key's incarnation must be no
-   * newer than the one given for its node.
+   * Returns whether this key belongs to one of the given nodes, in the given incarnation or an
+   * earlier one.
    *
    * @param last a map from node number to the last incarnation that matches
    */

@@ -79,9 +79,9 @@ final class SgIoQuerySender {
     private ScsiCapacity() {}
 
     /**
-     * Returns whether the disk guarantees that unmapped blocks read as zeroes. For a SATA disk,
-     * Linux answers the query itself. Linux reports the zeroing guarantee only for SATA models that
-     * are known to honor it.
+     * Returns whether the disk guarantees that unmapped blocks read as zeroes. For a SATA disk, the
+     * response to this SCSI query comes from Linux rather than from the disk. Linux promises zeroes
+     * only for SATA models that are known to return them reliably.
      */
     static boolean promisesZeroes(DiskCalls disk) {
       byte[] command = new byte[16];

@@ -32,10 +32,13 @@ public interface SharedRanges {
 
   /** This node's decision about a request that another node has forwarded. */
   enum Visit {
-    /** This node does not own the ranges. */
+    /** This node refuses the forwarded request, because it does not own the request's ranges. */
     REFUSED,
     SERVED,
-    /** This node serves the request, but the forwarding node should own the ranges from now on. */
+    /**
+     * This node serves the forwarded request, and asks the node that forwarded it to take over the
+     * request's block ranges.
+     */
     LAST
   }
 
@@ -44,19 +47,22 @@ public interface SharedRanges {
 
   /**
    * Decides whether to serve a request that another node has forwarded to this node. If this node
-   * owns the ranges, the request is started right after this call.
+   * owns the ranges that the request touches, the caller starts the request immediately after this
+   * call.
    */
   Visit visit(long offset, long length, boolean writes);
 
   /**
-   * Makes this node acquire the ranges with its next request. Call this method when the ranges'
-   * owner replies with {@link Visit#LAST}, which asks this node to take over the ranges.
+   * Makes this node lock the ranges itself on its next request, instead of forwarding the request.
+   * Call this method when the node that owns the ranges asks this node to take them over, by
+   * replying with {@link Visit#LAST}.
    */
   void takeNext(long offset, long length);
 
   /**
    * Records that another node has executed a write on behalf of this node, and that the write is
-   * not yet durable. The device's next flush covers the forwarded write like a local write.
+   * not yet durable. The device's next flush makes that write durable, just as if this node had
+   * executed it.
    *
    * @return false if the device has been out of use since {@link BlockDevice#ranges} returned this
    *     object. If the result is false, a flush cannot cover the write, so this node must repeat

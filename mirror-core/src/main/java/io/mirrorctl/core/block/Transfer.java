@@ -42,7 +42,7 @@ public abstract class Transfer {
    */
   public record Deferred(Result result) implements Outcome {}
 
-  /** A deferred outcome of a transfer, which becomes available once it is safe to use. */
+  /** A handle on the outcome of a completed transfer whose result must not be used yet. */
   @FunctionalInterface
   public interface Result {
     /** Waits for the outcome, which is never another {@link Deferred}. */
@@ -145,8 +145,9 @@ public abstract class Transfer {
 
   /**
    * Returns whether the transfer may start. This method is called immediately before the transfer
-   * starts, after all waiting is over. If this method returns false, the transfer has no effect. A
-   * refused transfer either does not start or ends with {@link Outcome#UNFINISHED}.
+   * starts, after all waiting is over. If this method returns false, the transfer has no effect.
+   * The device then either declines to start the transfer, or ends it with {@link
+   * Outcome#UNFINISHED}.
    */
   public boolean mayBegin() {
     return true;

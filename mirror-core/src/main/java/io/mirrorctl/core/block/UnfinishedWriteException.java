@@ -1,8 +1,9 @@
 package io.mirrorctl.core.block;
 
 /**
- * An exception that reports an unfinished write. Another node will rewrite the data when it takes
- * over from this node. The affected range must not be written until another node has taken over.
+ * An exception that reports a write that was started but not finished. Another node will rewrite
+ * the data when it takes over from this node. The affected range must not be written until that
+ * takeover.
  */
 public final class UnfinishedWriteException extends DeviceException {
   private static final long serialVersionUID = 1L;

@@ -39,9 +39,9 @@ public interface VolatileCacheDevice extends BlockDevice {
   }
 
   /**
-   * Notifies the device that other nodes may be waiting for its requests to complete. When the
-   * device detects an outage early, it normally retries requests for longer than usual. If the
-   * device is currently disconnected, this method cancels the extra retry time. Does not block.
+   * Notifies the device that other nodes may be waiting for its requests to complete. Normally, a
+   * device that notices an outage early allows its requests extra time for retries. If the device
+   * is currently disconnected, this method cancels the extra retry time. Does not block.
    */
   default void cancelRetryExtension() {}
 
@@ -71,9 +71,8 @@ public interface VolatileCacheDevice extends BlockDevice {
   }
 
   /**
-   * Sets a check that each future connection must pass before it serves requests. Requests wait for
-   * a connection to pass the check in the same way as they wait for a reconnect. The current
-   * connection is not checked.
+   * Sets a check that each future connection must pass before it serves requests. While the check
+   * runs, requests wait as they do during a reconnect. The current connection is not checked.
    */
   default void setAdmission(Admission admission) {}
 

@@ -129,8 +129,8 @@ public final class BlockChecksums {
   }
 
   /**
-   * Returns whether the checksum of any whole block in the data differs from the checksum in this
-   * instance; see {@link #of}.
+   * Returns whether any whole block of the data fails to match the checksum that this object holds
+   * for it; see {@link #of}.
    */
   public boolean contradicts(long offset, ByteBuffer data) {
     return !isEmpty() && contradicts(of(offset, data));

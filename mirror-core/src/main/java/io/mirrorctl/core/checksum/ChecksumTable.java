@@ -23,40 +23,43 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The in-memory checksum state of an array on this node. The members store checksums in pages. A
- * page is <em>marked</em> if its stored version is out of date. The table holds the out-of-date
- * marks, the changes to each marked page ({@link PendingChecksumUpdates}), and a cache of pages. A
- * page is in one of three states.
+ * page is <em>marked</em> if its stored version is out of date. The table tracks which pages are
+ * out of date and how each has changed ({@link PendingChecksumUpdates}), and it also caches pages.
+ *
+ * <p>A <em>note</em> is a new checksum that exists only in memory so far. A block is <em>stale</em>
+ * if it was written but its new checksum is not known. A page is <em>pending</em> as long as it has
+ * changes to store.
+ *
+ * <p>A page is in one of three states.
  *
  * <ul>
  *   <li>Unmarked: the stored page is valid.
- *   <li>Marked and known: the stored page is valid, except for stale blocks and blocks that have a
- *       note. A <em>note</em> is a block's new checksum that is in memory but not stored yet. A
- *       block is <em>stale</em> if it was written without a known checksum. A page is
- *       <em>pending</em> as long as it has changes to store.
- *   <li>Marked and <em>unknown</em>: the stored page is invalid, and only the checksums in memory
- *       (the notes) are valid.
+ *   <li>Marked and known: the stored page is valid, except for the blocks that have changed (stale
+ *       blocks and blocks with a note).
+ *   <li>Marked and <em>unknown</em>: the whole stored page is invalid, and only the checksums in
+ *       memory are valid.
  * </ul>
  *
- * <p><em>Filling</em> means computing the missing checksums of stale blocks and unknown pages from
- * the data.
+ * <p><em>Filling</em> means reading the data to compute the checksums that are missing, both for
+ * stale blocks and for unknown pages.
  *
- * <p>Contract: only the {@link #stored} method removes a page's out-of-date mark. The cache has one
- * memory budget, and the checksums that are not stored yet have another. When a memory budget is
- * exceeded, pages enter the <em>unknown</em> state. The <em>unknown</em> state leaves more blocks
- * without a checksum, but it never produces an incorrect checksum.
+ * <p>Contract: only the {@link #stored} method removes a page's out-of-date mark. The page cache
+ * and the unsaved checksums have separate memory budgets. When the unsaved checksums exceed their
+ * budget, the table stops tracking the changes to some pages, which become <em>unknown</em>. More
+ * blocks then lack a checksum, but no block ever gets an incorrect one.
  *
  * <p>Threading: thread-safe. No method performs I/O.
  */
 public final class ChecksumTable {
   /**
-   * The largest gap, in blocks, that one read may span. The limit applies to the reads that fetch
-   * blocks whose checksums are missing.
+   * The maximum number of unneeded blocks that a read may include in order to join two ranges. The
+   * limit applies when data is read to compute missing checksums.
    */
   private static final int MAX_GAP_BLOCKS = 32;
 
   /**
-   * The number of bytes of memory budget that each entry in {@link #gaps} requires. This ratio
-   * limits the map to a sixteenth of the memory budget.
+   * The divisor that determines the maximum number of entries in {@link #gaps} from the memory
+   * budget. With this divisor, the map uses at most a sixteenth of the budget.
    */
   private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
 
@@ -80,7 +83,7 @@ public final class ChecksumTable {
   private final BitSet aging = new BitSet();
 
   /**
-   * The pages that have waited a whole period for their checksums to be computed. These pages were
+   * The pages whose checksums are still not computed after a whole timer period. These pages were
    * already in {@link #aging} when {@link #age} was last called.
    */
   private final BitSet overdue = new BitSet();
@@ -92,14 +95,14 @@ public final class ChecksumTable {
   private final Map<Integer, Integer> gaps = new HashMap<>();
 
   /**
-   * The pages that have blocks without a checksum but do not fit into {@link #gaps}. All blocks of
-   * these pages count as having no checksum.
+   * The pages whose missing checksums are not counted individually, because {@link #gaps} is full.
+   * All blocks of these pages count as having no checksum.
    */
   private final BitSet uncountedGaps = new BitSet();
 
   /**
-   * The changed blocks of the on-disk bitmap that flags outdated checksum pages. A block is in this
-   * set if it has changed since {@link #takeMarks} last returned it.
+   * The blocks of the on-disk bitmap of outdated checksum pages that need to be rewritten. A block
+   * is in this set if it has changed since {@link #takeMarks} last returned it.
    */
   private final BitSet changed = new BitSet();
 
@@ -218,8 +221,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Records checksums that were computed from the data, for the blocks that had no checksum. The
-   * memory budget is ignored, because the caller stores the pages soon.
+   * Records newly computed checksums for the blocks that had none. This method may exceed the
+   * table's memory limit, because the caller soon writes the changed pages to disk.
    *
    * @param read the computed checksums, with {@link BlockChecksums#NONE} where no checksum could be
    *     computed
@@ -459,8 +462,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Records that an assembled page is durable on all members. The page's out-of-date mark is
-   * removed if no changes are left to store.
+   * Records that a checksum page has been written durably to all members. If the page has no
+   * further changes to store, it is no longer marked as out of date.
    */
   public synchronized void stored(Draft draft) {
     PendingChecksumUpdates own = notes.get(draft.index);
@@ -580,8 +583,8 @@ public final class ChecksumTable {
 
   /**
    * Advances the timer that tracks how long pages have been waiting for their checksums. Each call
-   * ends one timer period. A page {@linkplain #isOverdue becomes overdue} if some of its checksums
-   * remain uncomputed for a whole period.
+   * ends one timer period. A page {@linkplain #isOverdue becomes overdue} if it still lacks some
+   * checksums after a whole period.
    */
   public synchronized void age() {
     overdue.or(aging);
@@ -597,8 +600,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns the number of blocks without a checksum. All blocks of the given pages count as having
-   * no checksum.
+   * Returns the number of blocks without a checksum. The count includes every block that belongs to
+   * a checksum page in {@code uncoveredPages}.
    */
   public synchronized long uncoveredBlocks(BitSet uncoveredPages) {
     BitSet whole = unknown();
@@ -630,8 +633,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns the changed blocks of the bitmap that marks checksum pages as out of date. The result
-   * is keyed by block index, and covers the changes since the last call.
+   * Returns the blocks of the outdated-page bitmap that have changed since the last call. Each bit
+   * in this bitmap marks one checksum page as out of date. The result is keyed by block index.
    *
    * @param all whether to include the unchanged blocks too
    */

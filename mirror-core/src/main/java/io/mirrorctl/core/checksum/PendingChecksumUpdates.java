@@ -49,7 +49,7 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns whether the stored checksum page is valid, apart from the blocks that have a pending
+   * Returns whether the checksum page on disk is still valid for every block that has no newer
    * checksum in memory.
    */
   boolean amendsStoredPage() {
@@ -77,8 +77,8 @@ final class PendingChecksumUpdates {
 
   /**
    * Returns a block's pending checksum, which has not been stored yet. Returns {@link
-   * BlockChecksums#NONE} if the block is stale. If the block has no pending checksum, the result is
-   * the {@code otherwise} argument.
+   * BlockChecksums#NONE} if the block is stale, which means that it was written without a known
+   * checksum. If the block has no pending checksum, the result is the {@code otherwise} argument.
    */
   int get(int index, int otherwise) {
     if (isStale(index)) {
@@ -103,7 +103,10 @@ final class PendingChecksumUpdates {
     }
   }
 
-  /** Marks the blocks from the first index up to, but not including, the second index as stale. */
+  /**
+   * Marks the blocks from {@code from} (inclusive) to {@code to} (exclusive) as stale, which means
+   * that their checksums are unknown.
+   */
   void invalidate(int from, int to) {
     changes++;
     if (stale == null) {
@@ -126,8 +129,9 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Returns whether the checksum page can be built and is worth storing now. The result can be true
-   * even if some checksums still have to be computed.
+   * Returns whether the checksum page should be stored now, which requires a valid entry for every
+   * block. An entry may say that its block has no checksum yet, so the result can be true before
+   * all checksums have been computed.
    */
   boolean isPending() {
     return isComplete() && (count > 0 || stale == null);
@@ -150,8 +154,9 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Removes the pending checksums that the given draft (version) of the page has stored. Does
-   * nothing if the members may already hold a later draft.
+   * Removes the pending checksums that are now on disk because the given draft (version) of the
+   * page has been written. Does nothing if a later draft may already have been written to the
+   * members.
    */
   void rebase(long draft, Page stored) {
     if (draft != drafts) {

@@ -10,8 +10,8 @@ import java.util.function.Function;
 
 /**
  * A cache of the checksums that a shared array uses to verify reads. The cached checksums are only
- * <em>hints</em>, because another node may have written a block after this node read the block's
- * checksum page. A checksum mismatch makes a block suspect, but never decides which copy is
+ * <em>hints</em>, because another node may have overwritten a block since its checksum was cached.
+ * A mismatch with a cached checksum triggers further checks, but never decides which copy is
  * correct.
  *
  * <p>Threading: any thread. No method performs I/O.
@@ -61,7 +61,10 @@ public final class ReadChecksumCache {
     return true;
   }
 
-  /** Returns the cached checksums of a range. An expired page is used until it is replaced. */
+  /**
+   * Returns the cached checksums of a range. A cached page is still used after it has expired,
+   * until a newer copy replaces it.
+   */
   public synchronized BlockChecksums of(SectorRange range) {
     BlockChecksums values = BlockChecksums.none(range);
     CachedPage cached = null;

@@ -41,8 +41,9 @@ public final class Timeouts {
   public static final Duration DISK_RELEASE = PATH_PROBE.plus(MEMBER_CHANGE);
 
   /**
-   * How long a client waits for a connected node. This time lets the node detect a slow disk, probe
-   * the disk, wait for the probes of the other nodes, and fail the disk.
+   * How long a client waits for the response to a request that it has sent to a node. The timeout
+   * is long enough for the node to detect a slow disk, probe it, wait for the other nodes to probe
+   * it, and fail it.
    */
   public static final Duration NODE_REQUEST =
       SLOW_DISK.plus(PATH_PROBE.multipliedBy(2)).plus(MEMBER_CHANGE);
@@ -54,10 +55,11 @@ public final class Timeouts {
 
   /**
    * Returns how long requests wait for a disconnected disk server before the nodes probe the disk.
-   * The wait is chosen for two cases. In the first case, a host dies that runs both the disk server
-   * and a node. The wait makes the disk probes end just as the dead node's ZooKeeper session
-   * expires. In the second case, only one node is cut off from the server. The wait gives the
-   * disconnected node enough time to leave the array first.
+   * The length of the wait is chosen to suit two kinds of failure. The first is the death of a host
+   * that runs both the disk server and a node. After a host has died, the disk probes should end
+   * just as its node's ZooKeeper session expires. The second kind of failure cuts only one node off
+   * from the disk server. A node that is cut off should have enough time to leave the array before
+   * the probes start.
    */
   public static Duration unreachableDisk(Duration sessionTimeout) {
     Duration beforeProbes = sessionTimeout.minus(PATH_PROBE);

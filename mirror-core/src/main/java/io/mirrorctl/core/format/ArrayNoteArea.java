@@ -34,9 +34,9 @@ public record ArrayNoteArea(long startSector) {
   private static final int BLOCK_BYTES = 4096;
 
   /**
-   * The fixed number of ownership claim blocks for which the layout leaves space. Because this
-   * number is fixed, the note area's location depends only on the data offset and not on the number
-   * of slots.
+   * The number of blocks that the layout reserves for ownership records. Because this number is
+   * fixed, the location of the note area depends only on the data offset and not on the number of
+   * bitmap slots.
    */
   private static final int RESERVED_CLAIMS = 64;
 
@@ -67,8 +67,9 @@ public record ArrayNoteArea(long startSector) {
     }
 
     /**
-     * Returns a copy of this note with the {@code seal} field set to the given event count. On
-     * disk, the copy differs from the original only in the first sector.
+     * Returns a copy of this note that is sealed with the given event count. The seal records the
+     * array's event count at a clean stop. On disk, the copy differs from the original only in the
+     * first sector.
      */
     public Note withSeal(long events) {
       return new Note(number, text, attributes, events);

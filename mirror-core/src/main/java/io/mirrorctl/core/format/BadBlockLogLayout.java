@@ -15,8 +15,9 @@ import java.util.Optional;
  * <p>A clustered array that was created without a log can still get a <em>temporary</em> log. A
  * member gets a temporary log if its rebuild finds sectors that are unreadable on all members. The
  * member keeps the temporary log until the log is empty again. A temporary log is recognized by its
- * position, which is just before the two locations of a permanent log. A temporary log also has two
- * locations. Earlier releases treat a temporary log like any other log.
+ * position, just before the space that a permanent log would occupy. Like a permanent log, a
+ * temporary log alternates between two locations. Earlier releases treat a temporary log like any
+ * other log.
  *
  * <p>When mdadm adds a disk to a clustered array, it also creates a log on that disk, always a
  * short distance after the superblock. A log that mdadm created must stay empty, because Linux
@@ -32,7 +33,10 @@ public final class BadBlockLogLayout {
 
   private BadBlockLogLayout() {}
 
-  /** Returns the offset of the first of the two log locations on a new member. */
+  /**
+   * Returns the offset of the first bad-block log location on a new member, which has two such
+   * locations.
+   */
   static long first(long dataOffset, int slots) {
     long end = dataOffset - OwnershipClaimArea.sectors(slots) - Superblock.SUPER_OFFSET;
     return (end / (2 * SECTORS) - 1) * (2 * SECTORS);

@@ -7,8 +7,9 @@ import java.util.UUID;
 /**
  * The header of one slot of a write-intent bitmap.
  *
- * <p>As in {@link Superblock}, numbers that are unsigned on disk are kept bit for bit. Values are
- * known to be in range only if {@link BitmapHeaderCodec#decode} reports the header as valid.
+ * <p>As in {@link Superblock}, an unsigned on-disk number is held in a signed Java field with the
+ * same bits. Values are known to be in range only if {@link BitmapHeaderCodec#decode} reports the
+ * header as valid.
  *
  * @param version {@link #VERSION_INTERNAL} or {@link #VERSION_CLUSTERED}
  * @param uuid the array's UUID

@@ -48,7 +48,7 @@ public final class ChecksumCodec {
    * @param values the checksums, with 0 for a block that has none
    */
   public record Page(long number, ImmutableIntArray values) {
-    /** The page that is assumed if no member has a valid copy. */
+    /** The empty checksum page, which is used when no member has a valid copy of a page. */
     public static final Page EMPTY = new Page(0, ImmutableIntArray.of());
 
     /** Returns the checksum of the block with the given index in the page, or 0 if it has none. */

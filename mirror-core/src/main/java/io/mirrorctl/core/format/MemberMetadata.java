@@ -101,8 +101,9 @@ public record MemberMetadata(
 
   /**
    * Returns the sectors to which a bad-block log may be written. Returns empty for a clustered
-   * array that was created without a log. Also returns empty if the log's recorded location
-   * overlaps the bitmap or is not between the superblock and the data.
+   * array that was created without a log. Also returns empty if the recorded location of the log is
+   * invalid. A valid location is between the superblock and the data, and does not overlap the
+   * bitmap.
    */
   public Optional<SectorRange> badBlockArea() {
     if (!(superblock instanceof SuperblockReadResult.Valid(Superblock s))

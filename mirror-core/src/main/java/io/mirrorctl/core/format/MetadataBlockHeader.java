@@ -8,10 +8,10 @@ import java.util.zip.CRC32C;
 
 /**
  * The common 40-byte header of the metadata blocks that mirrorctl adds to md's on-disk format. The
- * header consists of a 16-byte text that names the kind of block, a version, a checksum, and the
- * array's UUID (docs/reference/formats.md).
+ * header has four fields: a 16-byte magic string, a version, a checksum and the array's UUID
+ * (docs/reference/formats.md). The magic string identifies the kind of block.
  *
- * <p>Buffers are little-endian and hold their block starting at index 0. No method changes a
+ * <p>Every buffer must be little-endian, and the block must start at index 0. No method changes a
  * buffer's position.
  */
 final class MetadataBlockHeader {
@@ -41,7 +41,10 @@ final class MetadataBlockHeader {
     return b;
   }
 
-  /** Writes the checksum of the block's first {@code bytes} bytes. */
+  /**
+   * Computes the checksum over the given number of bytes at the start of the block, and stores it
+   * in the header.
+   */
   static void seal(ByteBuffer b, int bytes) {
     b.putInt(AT_CHECKSUM, checksum(b, bytes));
   }

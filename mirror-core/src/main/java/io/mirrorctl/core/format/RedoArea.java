@@ -16,8 +16,8 @@ import static com.google.common.base.Preconditions.checkArgument;
  */
 public record RedoArea(long start, int places, int mostBytes) {
   /**
-   * The size of the redo area's label. The header before each write's data has the same size.
-   * Everything in the redo area is aligned to this size.
+   * The block size of the redo area, to which everything in the area is aligned. The area's label
+   * occupies one block, and so does the header that precedes the data of each write.
    */
   public static final int BLOCK_BYTES = 4096;
 

@@ -4,15 +4,15 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A counter of the writes to a bitmap slot, stored on each member. This counter is called the
- * trace. The trace reveals that a disk has been rolled back to an older state, for example by
- * restoring a snapshot.
+ * A counter of the writes to a bitmap slot, stored on each member. Elsewhere, this counter is
+ * called the trace. The counter reveals that a disk has been rolled back to an older state, for
+ * example by restoring a snapshot.
  *
- * <p>The trace is stored at the end of the slot's last page, in bytes that neither the bitmap nor
- * Linux uses. The trace increases with every write of the slot's last page. Each page write reaches
- * all members before the next write begins. After a crash, a member's trace is therefore at most
- * one write behind the others. A member whose trace is more than one write behind is in an older
- * state.
+ * <p>The counter is stored at the end of the slot's last page, in bytes that neither the bitmap nor
+ * Linux uses. The counter increases with every write of that page. Each page write reaches all
+ * members before the next write begins. A crash can therefore leave a member's counter at most one
+ * write behind the others. If a member's counter is further behind than one write, the member holds
+ * an older state of the array.
  *
  * @param number the sequence number of the page write; 0 if the slot has no trace
  * @param before the sequence number that every member had when this write began
@@ -43,17 +43,18 @@ public record RollbackDetectionCounter(long number, long before, long cleared) {
   }
 
   /**
-   * Returns whether this counter comes from an older disk state than the other counter. A counter
-   * that merely lags after a crash does not count as older.
+   * Returns whether this counter shows that its disk is in an older state than the other counter's
+   * disk. A counter that is only one write behind does not count as older, because a crash can
+   * cause that lag.
    */
   public boolean isOlderThan(RollbackDetectionCounter other) {
     return isKnown() && number < other.number && number != other.before;
   }
 
   /**
-   * Returns the counter for the next write. Before this call, all members must have stored the
-   * current counter. After a crash, this method may be called even if only one member has stored
-   * the current counter.
+   * Returns the counter for the next write of the bitmap page. Normally, all members must have
+   * stored the current counter before this call. After a crash, it is sufficient that one member
+   * has stored the current counter.
    */
   public RollbackDetectionCounter next(long atLeast) {
     return new RollbackDetectionCounter(Math.max(number + 1, atLeast), number, cleared);

@@ -130,10 +130,10 @@ public record Superblock(
   /**
    * The flag for {@link #keepsRedo}. The flag is bit 60 of {@code utime}, just above the bits that
    * hold the microseconds. Linux clears the upper bits of {@code utime} whenever it writes the
-   * superblock. A missing flag therefore shows that Linux has written the superblock. No other
-   * field can show a write by Linux. The padding cannot hold the flag, because Linux rejects a disk
-   * with nonzero padding. The event count is no evidence either, because it can rise and fall
-   * again.
+   * superblock. If the flag has disappeared, Linux must therefore have written the superblock. Only
+   * {@code utime} can reveal that Linux has written the superblock. The padding cannot hold the
+   * flag, because Linux rejects a disk with nonzero padding. The event count cannot reveal a write
+   * by Linux, because the count can rise and then fall back to its old value.
    */
   private static final long KEEPS_REDO = 1L << 60;
 
@@ -186,9 +186,9 @@ public record Superblock(
   }
 
   /**
-   * Returns the authoritative superblock among the superblocks of an array's disks, or empty if no
-   * disk has a role. If event counts are equal, this method prefers a disk that is not being
-   * rebuilt. A disk that is being rebuilt cannot record which members {@linkplain #isLeaving are
+   * Returns the most up-to-date of an array's superblocks, or empty if none of the disks has a role
+   * in the array. If event counts are equal, this method prefers a disk that is not being rebuilt.
+   * The superblock of a disk under rebuild cannot record which members {@linkplain #isLeaving are
    * being removed}.
    */
   public static Optional<Superblock> freshest(Stream<Superblock> onDisks) {
@@ -243,11 +243,12 @@ public record Superblock(
   }
 
   /**
-   * Returns whether the given member is leaving, which means that it is being removed. The member's
-   * removal is durable on this disk, but perhaps not yet on all disks. A leaving member keeps its
-   * role. No node has used the array without the leaving member yet. The leaving members are stored
-   * in {@code recoveryOffset}, as one bit for each device number below 64. Linux reads and
-   * preserves {@code recoveryOffset} only on a disk that is being rebuilt.
+   * Returns whether the given member is leaving, which means that it is being removed. This
+   * superblock records the removal, but the superblocks on other disks may not record it yet. A
+   * leaving member keeps its role. While a member is leaving, no node has started to use the array
+   * without it. The leaving members are stored in {@code recoveryOffset}, as one bit for each
+   * device number below 64. Linux reads and preserves {@code recoveryOffset} only on a disk that is
+   * being rebuilt.
    */
   public boolean isLeaving(int number) {
     return !isSettled() && number < Long.SIZE && (recoveryOffset >>> number & 1) != 0;
@@ -257,8 +258,9 @@ public record Superblock(
    * Returns whether this member has all data. The result depends on how far the member's event
    * count lags behind the freshest superblock. A member lags by one event if a node died in the
    * middle of a change to the array. A member lags by two events if two nodes in a row died while
-   * trying to remove it. A lag of two events is safe to accept. It takes more than two events to
-   * give a device number to another disk and then start removing that disk.
+   * trying to remove it. A lag of two events is safe to accept, because the pending removal cannot
+   * concern a newer disk with the same device number. Reassigning the device number and then
+   * starting to remove the new disk would take more than two events.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;
@@ -274,8 +276,8 @@ public record Superblock(
   }
 
   /**
-   * Returns a copy of this superblock in which all members that are being removed are marked as
-   * faulty. The members become faulty once all nodes have applied the removal.
+   * Returns a copy of this superblock that marks every member that is being removed as faulty. The
+   * copy is written once all nodes have applied the removal.
    */
   public Superblock settled() {
     if (isSettled()) {
@@ -322,8 +324,8 @@ public record Superblock(
 
   /**
    * Returns whether the program that wrote this superblock was aware of the array's {@link
-   * RedoArea}. The flag is stored in the {@code utime} field. Linux and earlier releases of
-   * mirrorctl overwrite {@code utime} before they write data, which clears the flag.
+   * RedoArea}. The answer is stored as a flag in the {@code utime} field. Linux and earlier
+   * releases of mirrorctl overwrite {@code utime} before they write data, which clears the flag.
    */
   public boolean keepsRedo() {
     return (utime & KEEPS_REDO) != 0;

@@ -18,8 +18,9 @@ public final class SuperblockErasure {
   private SuperblockErasure() {}
 
   /**
-   * Returns the locations of superblocks, identified only by md's magic number. A superblock inside
-   * the data of a version 1.2 member is omitted, because it is part of the array's contents.
+   * Returns the locations of all md superblocks on the device, including invalid ones that merely
+   * have md's magic number. If the device is a version 1.2 member, superblocks inside its data area
+   * are omitted, because they are part of the array's contents.
    */
   public static ImmutableList<SectorRange> find(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);

@@ -126,9 +126,10 @@ record ValidatedBitmapSlotHeaders(
   }
 
   /**
-   * Returns whether the bitmap slots are at the same locations for both array sizes. If the
-   * locations match, a header may record either size. The header is then valid for the chunks that
-   * exist at both array sizes. A crash during a resize can leave headers with different sizes.
+   * Returns whether the bitmap slots are at the same locations for both array sizes. A crash during
+   * a resize can leave some slot headers with the old size and others with the new one. If the
+   * slots have not moved, a header with either size is accepted. An accepted header is valid only
+   * for the chunks within the smaller size.
    */
   private static boolean haveSameLayout(long sectors, long others, long chunkBytes) {
     return sectors == others

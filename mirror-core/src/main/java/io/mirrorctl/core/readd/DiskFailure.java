@@ -1,9 +1,9 @@
 package io.mirrorctl.core.readd;
 
 /**
- * One failure of a disk, identified by the array's event counts before and after the failure. Every
- * re-add raises the event count, so two reports describe the same failure if and only if their
- * event count intervals overlap.
+ * One failure of a disk, identified by the array's event counts before and after the failure. Two
+ * reports describe the same failure if and only if their event count intervals overlap. The
+ * intervals of separate failures cannot overlap, because every re-add raises the event count.
  *
  * @param before the last event count at which the disk was in use
  * @param after the highest event count that the disk's superblock can have as long as this failure
@@ -11,15 +11,14 @@ package io.mirrorctl.core.readd;
  */
 public record DiskFailure(DiskFailureCause cause, long before, long after) {
   /**
-   * The maximum number of events by which a member can lag behind the array after interrupted
+   * The maximum amount by which a member's event count can trail the array's after interrupted
    * membership changes.
    */
   public static final int MAX_LAG = 2;
 
   /**
-   * Returns whether a disk with the given event count is unchanged since this failure. Any other
-   * event count means that the disk has been used since the failure, or that the disk is an older
-   * copy.
+   * Returns whether a disk with the given event count is unchanged since this failure. If the count
+   * does not match the failure, the disk has either been used since then or is an older copy.
    */
   public boolean explains(long diskEvents) {
     return diskEvents >= before - MAX_LAG && diskEvents <= after;

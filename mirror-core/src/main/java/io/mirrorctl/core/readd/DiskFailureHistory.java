@@ -98,7 +98,10 @@ public record DiskFailureHistory(
         : ImmutableList.of();
   }
 
-  /** Records that the disk is in use again, unless the disk failed after the given event count. */
+  /**
+   * Records that the disk is in use again as of the given event count. The call has no effect if
+   * the disk's recorded failure is more recent than that count.
+   */
   DiskFailureHistory inUse(DiskId current, long events) {
     boolean unchanged = cause() == DiskFailureCause.NONE && disk.number() == current.number();
     return unchanged || events < failure.after()
@@ -119,9 +122,9 @@ public record DiskFailureHistory(
   }
 
   /**
-   * Extends the range of event counts that this failure covers, up to the given count. An
-   * interrupted re-add may leave the given count on the disk, and the extended entry still matches
-   * that disk.
+   * Returns a copy in which the failure also covers event counts up to the given one. An
+   * interrupted re-add may leave that event count on the disk, and the recorded failure must still
+   * match the disk afterwards.
    */
   public DiskFailureHistory extendedTo(long events) {
     return with(failure.combinedWith(new DiskFailure(cause(), failure.before(), events)));

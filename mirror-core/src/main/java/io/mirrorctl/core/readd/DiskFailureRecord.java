@@ -60,7 +60,7 @@ public record DiskFailureRecord(
     return with(entryOf(disk, report.before()).failed(disk, report, now));
   }
 
-  /** Records that a disk is in use at this event count. */
+  /** Returns a copy which records that the disk is in use at the given event count. */
   public DiskFailureRecord inUse(DiskId disk, long events) {
     return with(entryOf(disk, events).inUse(disk, events));
   }
@@ -72,7 +72,10 @@ public record DiskFailureRecord(
                 disk, new DiskFailure(DiskFailureCause.NONE, events, events), ImmutableList.of()));
   }
 
-  /** Replaces the placeholder for this disk's number, if there is one. */
+  /**
+   * Fills in the identity of a disk that this record has so far known only by its device number.
+   * Does nothing if the record has no placeholder entry for that number.
+   */
   public DiskFailureRecord identified(DiskId disk) {
     Optional<DiskFailureHistory> placeholder = find(DiskId.unidentified(disk.number()).uuid());
     if (placeholder.isEmpty()) {
@@ -82,7 +85,10 @@ public record DiskFailureRecord(
     return find(disk.uuid()).isPresent() ? rest : rest.with(placeholder.get().withDisk(disk));
   }
 
-  /** Changes an entry, unless the entry's failure or cause has changed since the caller read it. */
+  /**
+   * Applies a change to a disk's entry. If the entry now describes a different failure or cause
+   * than the caller saw, it is left unchanged.
+   */
   public DiskFailureRecord update(
       DiskFailureHistory seen, UnaryOperator<DiskFailureHistory> change) {
     return current(seen).map(change).map(this::with).orElse(this);

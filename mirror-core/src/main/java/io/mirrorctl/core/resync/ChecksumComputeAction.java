@@ -23,9 +23,9 @@ final class ChecksumComputeAction implements SyncThread.Action {
   static final String NAME = "checksums";
 
   /**
-   * How long this node computes checksums before it releases the cluster's resync permit. The limit
-   * gives other nodes a turn, because they cannot make this node release the permit merely to
-   * compute checksums.
+   * How long this node computes checksums before it releases the cluster's resync permit (the
+   * exclusive right to copy data). A node that only wants to compute checksums cannot demand the
+   * permit, so without this limit it would not get a turn.
    */
   private static final long TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -76,7 +76,7 @@ final class ChecksumComputeAction implements SyncThread.Action {
     pausedUntil = env.ticker().read() + PAUSE_NANOS;
   }
 
-  /** Runs until the end of the array, or until the action has to yield. */
+  /** Computes checksums until it reaches the end of the array or has to make way for other work. */
   void run(ClusterPort.Permit permit) throws IOException, InterruptedException {
     ResyncWindowAnnouncer windows = thread.windows(permit, this::ahead);
     try {

@@ -18,10 +18,10 @@ import java.util.concurrent.TimeUnit;
  * window is being copied, the next window is announced in advance (decision 9).
  *
  * <p>Contract: other nodes do not write in the ranges that {@link #enter} returns, until the next
- * call to the announcer. The contract holds even if the advance announcement of the window failed
- * or named different ranges. When this node enters a window, a background task starts the advance
- * announcement of the next window. Every later announcement waits for the advance announcement, so
- * at most one announcement is in flight.
+ * call to the announcer. Those ranges are protected even if announcing them in advance failed, or
+ * if different ranges were announced. As soon as this node starts on one window, a background task
+ * announces the next one. Any further announcement waits for that background task, so at most one
+ * announcement is in flight.
  *
  * <p>Threading: confined to one thread.
  */
@@ -38,7 +38,7 @@ sealed interface ResyncWindowAnnouncer {
   }
 
   /**
-   * Waits until no other node writes in the first of the given ranges.
+   * Waits until the other nodes have stopped writing to at least the first of the given ranges.
    *
    * @param batch the ranges to copy next, in ascending order
    * @return the leading ranges of the batch that may be copied now
@@ -52,7 +52,10 @@ sealed interface ResyncWindowAnnouncer {
    */
   long prepareToPause(long nanos, long position) throws IOException;
 
-  /** Releases the windows, because copying has ended or is suspended. */
+  /**
+   * Releases this node's resync windows, so that the other nodes can write to those ranges again.
+   * Called when copying has ended or is suspended.
+   */
   void leave() throws IOException;
 
   /** The implementation for an array that one node uses exclusively. */

@@ -3,20 +3,23 @@ package io.mirrorctl.core.resync;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A controller that chooses the size of resync windows. The goal is that a window delays a write by
- * at most {@link #BOUND_NANOS}. Each window is announced when the resync starts to copy the
- * previous window. An announced window blocks other nodes' writes until the resync moves past it.
- * In the worst case, a write waits for one announcement and for two windows to be copied.
+ * A controller that chooses the size of resync windows, the ranges in which other nodes suspend
+ * their writes during a copy. The goal is that a window delays a write by at most {@link
+ * #BOUND_NANOS}. The resync announces each window to the other nodes in advance, when it starts to
+ * copy the previous one. An announced window blocks other nodes' writes until the resync moves past
+ * it. In the worst case, a write waits for as long as it takes to announce one window and to copy
+ * two.
  *
- * <p>Each window gets at least a quarter of {@code BOUND_NANOS} for copying, so that announcements
- * do not take nearly all of the time. A write can be delayed beyond {@code BOUND_NANOS} if an
- * announcement takes more than half of that time.
+ * <p>The controller allows at least a quarter of {@code BOUND_NANOS} for copying each window. With
+ * smaller windows, the resync could spend nearly all of its time announcing them. If announcing a
+ * window takes more than half of {@code BOUND_NANOS}, a write can be delayed beyond that bound.
  *
  * <p>Threading: confined to one thread.
  */
 final class ResyncWindowSizer {
   /**
-   * The longest time that another node's write waits for a window, as long as speeds are steady.
+   * The longest time for which a resync window may delay another node's write, provided that speeds
+   * are steady.
    */
   static final long BOUND_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
@@ -30,7 +33,7 @@ final class ResyncWindowSizer {
     return sectors;
   }
 
-  /** Records the duration of an announcement, in nanoseconds. */
+  /** Records how many nanoseconds it took to announce a resync window to the other nodes. */
   void announced(long nanos) {
     announcing = announcing == 0 ? nanos : (announcing + nanos) / 2;
   }

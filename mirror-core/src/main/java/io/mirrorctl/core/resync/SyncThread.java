@@ -35,8 +35,8 @@ public final class SyncThread implements AutoCloseable {
   private static final long RETRY_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   /**
-   * The interval at which the throttled sync thread checks whether another node has requested the
-   * resync permit.
+   * How often the sync thread, while it is throttled, checks whether a repair on any node is
+   * waiting for the resync permit.
    */
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
@@ -302,8 +302,9 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Returns whether a copy should start. After a failed pass, a copy starts only when the thread
-   * has been woken or the retry delay has passed. The caller must hold the lock.
+   * Returns whether the thread should start copying data between members. After a failed pass, the
+   * next one starts only when the thread is woken or the retry delay has passed. The caller must
+   * hold the lock.
    */
   private boolean isCopyDue() {
     boolean tooEarly = backingOff && !woken && env.ticker().read() < retryAt;
@@ -379,8 +380,8 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Computes missing checksums. No events are emitted, because on a shared array this action runs
-   * repeatedly.
+   * Computes missing checksums. This method reports no events to listeners, because it runs over
+   * and over on a shared array.
    */
   private void fill(ClusterPort.Permit permit) throws IOException, InterruptedException {
     update(() -> running = fill);
@@ -521,8 +522,9 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Returns whether the action has to end because the operator has paused this node's sync on a
-   * shared array. A paused node must not prevent other nodes from copying.
+   * Returns whether the running sync action must end because an operator has paused it on this
+   * node. On a shared array, a paused action has to end so that other nodes can copy data in the
+   * meantime.
    */
   boolean mustYieldForPause() {
     return cluster.isShared() && isPaused();

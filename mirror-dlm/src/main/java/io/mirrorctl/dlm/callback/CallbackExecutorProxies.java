@@ -20,8 +20,8 @@ public final class CallbackExecutorProxies {
   private CallbackExecutorProxies() {}
 
   /**
-   * Wraps a service of the lock manager. The wrapper uses {@link CallbackExecutor} to complete the
-   * service's futures and to run the tasks that callers pass to the service.
+   * Wraps a service of the lock manager. The futures that the wrapper returns complete on the
+   * {@link CallbackExecutor}. Tasks that callers pass to the service run on that executor too.
    */
   public static <T> T service(Class<T> type, T service, CallbackExecutor callbacks) {
     return proxy(
@@ -37,8 +37,8 @@ public final class CallbackExecutorProxies {
 
   /**
    * Wraps an application's listener. If a listener method returns void or a {@link
-   * CompletionStage}, the wrapper runs the method on the executor. The listener's other methods
-   * report constant properties, so the wrapper calls them directly.
+   * CompletionStage}, the wrapper runs the method on the executor. Any other method just returns a
+   * constant property of the listener, so the wrapper calls it directly.
    */
   public static <T> T listener(Class<T> type, T listener, Executor callbacks) {
     return proxy(

@@ -12,8 +12,8 @@ import org.jspecify.annotations.Nullable;
  * A future that the lock manager returns to an application. If the application abandons the future,
  * the request is withdrawn. A request either delivers its result or is withdrawn, but never both.
  *
- * <p>The withdrawal starts before the future completes. Callbacks on the future therefore run too
- * late to delay the withdrawal or to submit a new request ahead of it.
+ * <p>The withdrawal starts before the future completes. A callback on the future therefore cannot
+ * delay the withdrawal, or submit a new request that overtakes it.
  */
 final class WithdrawableFuture<T> extends CompletableFuture<T> {
   private final CallbackExecutor callbacks;

@@ -25,8 +25,8 @@ final class ArrayIoLease implements IoLease {
    * Sets the identity of the array. Must be called before anything is written.
    *
    * @param claims the location of the ownership records on each disk. A write to an ownership
-   *     record is harmless even if it completes after the lease has expired, because readers know
-   *     the limits of an ownership record's reliability
+   *     record is harmless even if it completes after the lease has expired, because readers do not
+   *     assume that these records are fully reliable
    */
   void setArray(UUID uuid, Map<String, SectorRange> claims) {
     array = uuid;
@@ -34,8 +34,8 @@ final class ArrayIoLease implements IoLease {
   }
 
   /**
-   * Returns a lease for callers that only read. Reads change nothing, so the node never waits for a
-   * read under this lease to complete.
+   * Returns a lease for callers that only read. The node never waits for these reads to complete,
+   * because they change nothing on the disks.
    */
   IoLease readOnly() {
     return new IoLease() {

@@ -41,9 +41,9 @@ import java.util.stream.Collectors;
  * The handler that updates the array when other nodes send messages, join or leave. The handler
  * processes one event at a time, on threads that may block.
  *
- * <p>Known limitation: while another node is waiting for this node's answer, this node cannot mark
- * a disk as failed if no other node has lost that disk's server. A node in this situation keeps
- * waiting for the disk server and is ejected after 35 s.
+ * <p>A known limitation arises if only this node loses a disk server while another node is waiting
+ * for this node's answer. This node then cannot mark the server's disk as failed. Unable to fail
+ * the disk, this node keeps waiting for the disk server and is ejected after 35 s.
  */
 final class ArrayMessageHandler implements MessageListener {
   private static final System.Logger LOG = DlmLogger.of(ArrayMessageHandler.class);
@@ -84,9 +84,9 @@ final class ArrayMessageHandler implements MessageListener {
   private volatile boolean halted;
 
   /**
-   * Whether another node has completed a change of members since this node closed the array. A
-   * completed change of members informs all nodes that this node's writes may have missed a member.
-   * Accessed only on the sequential executor.
+   * Whether another node has completed a change of members since this node closed the array. In the
+   * course of that change, all nodes learn that this node's writes may not have reached every
+   * member. Accessed only on the sequential executor.
    */
   private boolean told;
 
@@ -110,8 +110,8 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * Stops applying messages because the array is closed. Other nodes that change the members may
-   * still have to wait for this node.
+   * Stops applying messages because the array is closed. Even after this call, another node may
+   * have to wait for this node before it can change the array's members.
    */
   void close() {
     control = Optional.empty();
@@ -275,9 +275,9 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * Handles a mandatory message ({@link ClusterMessage.Fact}) that this node cannot apply. A
-   * mandatory message cannot be refused. The node can abandon the array instead of applying the
-   * message, because its I/O is suspended and nothing is in flight.
+   * Handles a mandatory message ({@link ClusterMessage.Fact}) that this node cannot apply. A node
+   * is not allowed to refuse a mandatory message, but it may stop using the array instead. Stopping
+   * is safe at this point, because the node's I/O is suspended and no request is in flight.
    */
   private Answer onApplyFailure(String reason) {
     if (paths.areChecked()) {
@@ -319,10 +319,11 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * The ranges that other nodes are copying, according to their messages. A resync window can have
-   * a mask that selects the parts that are copied. A message carries a mask only for the most
-   * recently announced window; an earlier window keeps its original mask. If this node joined too
-   * late to receive a window's mask, it assumes that the whole window is being copied.
+   * The ranges that other nodes are copying, according to their messages. A node announces a resync
+   * window, optionally with a bit mask that shows which parts of the window it will copy. Each
+   * message carries a mask only for the newest window, so this class remembers the masks of earlier
+   * windows. If this node joined too late to receive a window's mask, it assumes that the whole
+   * window is being copied.
    *
    * <p>Threading: may be used by one thread at a time.
    */
@@ -334,8 +335,8 @@ final class ArrayMessageHandler implements MessageListener {
     private final Map<Integer, Map<SectorRange, List<SectorRange>>> known = new HashMap<>();
 
     /**
-     * Records the windows that the node in the given slot has announced, and returns the exact
-     * ranges that it is copying.
+     * Records the resync windows that another node, identified by its slot, has announced. Returns
+     * the exact ranges that the other node is copying.
      */
     List<SectorRange> update(int slot, ResyncWindows windows) {
       Map<SectorRange, List<SectorRange>> before = known.getOrDefault(slot, Map.of());

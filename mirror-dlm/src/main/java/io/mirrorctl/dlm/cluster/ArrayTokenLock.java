@@ -22,9 +22,9 @@ import java.util.function.Supplier;
  * change the array. No broadcast message arrives while this node holds the token. The token also
  * keeps other nodes from joining, leaving, changing the members or taking over a slot.
  *
- * <p>Threads of this node share the token if they need it concurrently. The token must be shared
- * because one thread may be waiting for another thread to change the members. Only one thread at a
- * time may change the members; {@link Held#changing} enforces this rule.
+ * <p>Threads of this node share the token if they need it concurrently. Without sharing, a thread
+ * that holds the token could wait forever for another thread that needs it to change the members.
+ * Only one thread at a time may change the members; {@link Held#changing} enforces this rule.
  *
  * <p>Threading: may be called from any thread except the event loop; all methods may block.
  */
@@ -50,8 +50,8 @@ final class ArrayTokenLock {
   private boolean busy;
 
   /**
-   * The slots of the other nodes that are using the array, or null if this node does not hold the
-   * array's token.
+   * The slots of the other nodes that are using the array. The field is null unless this node holds
+   * the array's token lock.
    */
   private volatile Set<Integer> known;
 
@@ -74,8 +74,8 @@ final class ArrayTokenLock {
   }
 
   /**
-   * Acquires the array's token like {@link #take}. In addition, other threads of this node cannot
-   * change members until the returned handle is closed.
+   * Acquires the array's cluster-wide lock (the token) like {@link #take}. Until the returned
+   * handle is closed, no other thread of this node can change the array's members.
    */
   Held takeAlone() throws IOException {
     Held held = take();

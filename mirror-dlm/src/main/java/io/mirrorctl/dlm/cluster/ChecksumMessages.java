@@ -21,10 +21,10 @@ import java.util.regex.Pattern;
  * The codec and handler for the cluster proposals about checksums; see docs/reference/formats.md.
  *
  * <p>The proposals are sent as {@link Application} messages, because earlier releases can decode
- * and refuse that message type. A new message type would be unsafe, because a node may have to
- * deliver a message on behalf of a dead sender. A node of an earlier release would halt if it had
- * to deliver a message of an unknown type. The reply to a query is encoded as a refusal, because
- * only a refusal can carry data.
+ * and refuse that message type. A new message type would be unsafe in a cluster that still has
+ * nodes of an earlier release. If a sender dies, any node may have to finish delivering its
+ * message, and an older node would halt on an unknown type. The reply to a query is encoded as a
+ * refusal, because only a refusal can carry data.
  */
 final class ChecksumMessages {
   /**
@@ -85,8 +85,9 @@ final class ChecksumMessages {
   }
 
   /**
-   * Decodes a query reply, which arrives as the reason text of a refusal. Returns empty if the text
-   * is not a query reply.
+   * Decodes another node's reply to a query about written blocks. The other node sends its reply by
+   * refusing the query message, with the reply encoded in the reason text. Returns empty if the
+   * text is not a query reply.
    */
   static Optional<Written> written(String reason) {
     Matcher reply = REPLY.matcher(reason);
@@ -98,7 +99,10 @@ final class ChecksumMessages {
         : Optional.empty();
   }
 
-  /** Returns this node's answer to an application message. Unrecognized content is refused. */
+  /**
+   * Returns this node's answer to another node's message about checksums. A message with
+   * unrecognized content is refused.
+   */
   static Answer answer(Application message, Supplier<PeerChecksumRequestHandler> array) {
     ByteBuffer content = message.content().buffer().order(ByteOrder.LITTLE_ENDIAN);
     if (content.remaining() == QUERY_BYTES && content.get(0) == QUERY) {

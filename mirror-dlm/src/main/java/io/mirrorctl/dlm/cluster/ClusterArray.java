@@ -49,7 +49,10 @@ public final class ClusterArray implements Mirror {
    */
   private static final Duration STOP_LIMIT = Duration.ofMinutes(2);
 
-  /** How long a stopping node waits for the permit to store its checksums. */
+  /**
+   * How long a stopping node waits for the resync permit (the exclusive right to copy data), which
+   * it needs in order to store its checksums.
+   */
   private static final Duration PERMIT_TIMEOUT = Duration.ofSeconds(10);
 
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
@@ -84,8 +87,8 @@ public final class ClusterArray implements Mirror {
   private volatile Optional<String> halted = Optional.empty();
 
   /**
-   * Completes when this node has stopped using the array, so that other nodes may retry the
-   * requests that have failed here.
+   * Completes when this node has stopped using the array. From then on, requests that failed on
+   * this node may be retried on other nodes.
    */
   private final CompletableFuture<Outlook> out = new CompletableFuture<>();
 
@@ -206,8 +209,8 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Protects an open disk with this node's lease and fencing, and passes the protected disk to the
-   * action.
+   * Wraps an open disk so that its I/O is subject to this node's lease and to fencing. The wrapped
+   * disk is passed to the action.
    */
   public void admit(BlockDevice disk, DiskLocator.Action action) throws IOException {
     parts.incoming().admit(disk, action::accept);
@@ -240,8 +243,8 @@ public final class ClusterArray implements Mirror {
 
   /**
    * Returns whether the array has stopped on this node without losing client writes. Client writes
-   * are safe if they are all on stable storage. Client writes are also safe if the disks have lost
-   * no data so far and remain in use by other nodes.
+   * are safe if they are all on stable storage. If this node has abandoned the array but other
+   * nodes still use it, the writes count as safe unless a disk has already lost data.
    */
   public boolean hasKeptAll() {
     return lost.isDone() ? !array().hasLost() : array().hasKeptAll();
@@ -359,10 +362,10 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Waits until failed disks have completed this node's outstanding writes. Without this wait, an
-   * old write could take effect after the disk has been re-added. As long as this node keeps its
-   * slot, the other nodes must consult it before they reuse a failed disk. The interrupt status is
-   * preserved.
+   * Waits until this node has no writes left in flight to failed disks. Without this wait, an old
+   * write could take effect after the disk has been re-added. This node keeps its bitmap slot
+   * during the wait, so the other nodes must ask it before they reuse a failed disk. The interrupt
+   * status is preserved.
    */
   private void awaitWrites() {
     diskWithOutstandingWrites = parts.control().diskWithOutstandingRequests();
@@ -405,8 +408,8 @@ public final class ClusterArray implements Mirror {
   /**
    * Abandons the array on this node and begins to stop it. All I/O of the array has ended when this
    * method returns. The caller must hold the array's {@code token} lock, or another node must have
-   * suspended this node's I/O. Without the lock or the suspension, the other nodes could miss this
-   * node's departure or keep waiting for this node.
+   * suspended this node's I/O. At any other time, the other nodes might not notice that this node
+   * has left, or might keep waiting for it.
    */
   void abandon(DiskPathFailureCheck.Loss loss) {
     Optional<String> disk =
@@ -470,9 +473,9 @@ public final class ClusterArray implements Mirror {
 
   /**
    * Waits for the I/O margin, which is the time that the storage may need to complete outstanding
-   * requests. The cluster also waits for the I/O margin after a lease expires. The wait is needed
-   * because requests on a broken path may still be executed. If the disk behind a disk server takes
-   * longer than the I/O margin, late requests can overwrite newer writes.
+   * requests. The cluster waits for the same length of time after a lease expires. The wait is
+   * needed because a disk may still execute requests that were sent over a broken path. If a disk
+   * server's disk takes longer than this wait, a late request can overwrite newer data.
    */
   private void awaitMargin() {
     try {

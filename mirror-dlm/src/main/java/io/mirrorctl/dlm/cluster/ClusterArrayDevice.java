@@ -277,8 +277,8 @@ final class ClusterArrayDevice implements BlockDevice {
   }
 
   /**
-   * Returns the number of times that writes were lost. The count is up to date even if a failed
-   * flush is still waiting for the disks to be probed.
+   * Returns the number of times that writes were lost. A loss is counted immediately, even if the
+   * flush that failed is still waiting for the disks to be probed.
    */
   @Override
   public long losses() {

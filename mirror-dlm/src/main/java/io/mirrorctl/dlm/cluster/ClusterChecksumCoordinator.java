@@ -23,9 +23,10 @@ import java.util.concurrent.locks.ReentrantLock;
  * The component that coordinates an array's checksums with the other nodes; see
  * docs/protocols/checksums.md.
  *
- * <p>A lockspace setting prevents nodes from joining if they would write without maintaining
- * checksums. While the checksum configuration is being changed, the lockspace setting keeps all new
- * nodes out. A node that joined during a change would miss the message that proposes the change.
+ * <p>A setting in the array's lockspace keeps out any node that would write data without updating
+ * the checksums. While the checksum configuration is being changed, the lockspace setting keeps all
+ * new nodes out. A node that joined during a change would miss the message that proposes the
+ * change.
  *
  * <p>Threading: any thread except the event loop. All methods block.
  */
@@ -71,8 +72,8 @@ final class ClusterChecksumCoordinator {
   }
 
   /**
-   * Returns the value of the lockspace setting for an array whose checksum configuration is not
-   * being changed.
+   * Returns the lockspace setting that tells joining nodes whether the array has checksums. A
+   * different value applies while the checksum configuration is being changed.
    */
   static Optional<String> setting(boolean enabled) {
     return DlmClusterCoordinator.text(enabled ? RedoUse.KEPT : RedoUse.NONE);
@@ -158,8 +159,8 @@ final class ClusterChecksumCoordinator {
   }
 
   /**
-   * Returns whether all members of the lockspace receive proposals. A newly joined node receives no
-   * proposals until it has held the {@code token} lock once.
+   * Returns whether a proposed change would reach every member of the lockspace. A node that has
+   * just joined starts to receive proposals only after it has held the {@code token} lock once.
    */
   private boolean allMembersListen(ArrayTokenLock.Held held) throws IOException {
     var _ = Await.done(lockspace.catchUp(), "reading the nodes of the array");
@@ -178,8 +179,9 @@ final class ClusterChecksumCoordinator {
   }
 
   /**
-   * Corrects the lockspace setting after a node has died, possibly in the middle of changing the
-   * checksum configuration. The caller must hold the array's {@code token} lock.
+   * Resets the lockspace's checksum setting to match the array after another node has died. The
+   * dead node may have been halfway through changing the checksum configuration. The caller must
+   * hold the array's {@code token} lock.
    */
   void restoreSetting(ArrayControl array) throws IOException {
     updating.lock();

@@ -18,9 +18,10 @@ import java.util.function.UnaryOperator;
 
 /**
  * A counter of how often nodes have joined the cluster. A join is counted only if the joining node
- * maintains the {@link InSyncDisksRecord}. Incarnation numbers are consecutive, so the counter can
- * detect joins that it has missed. A missed join may come from a node that runs an earlier release.
- * Earlier releases can change an array's members without updating the record of in-sync disks.
+ * maintains the {@link InSyncDisksRecord}. Every join gets the next incarnation number, so
+ * comparing the count with these numbers reveals joins that were not counted. An uncounted join may
+ * come from a node that runs an earlier release. Earlier releases can change an array's members
+ * without updating the record of in-sync disks.
  *
  * <p>Threading: any thread except the event loop. Methods block while ZooKeeper is unreachable.
  */
@@ -46,8 +47,8 @@ final class ClusterJoinCounter {
     }
 
     /**
-     * Decodes a node's stored join count. A damaged entry is treated as empty, as if the node had
-     * joined only with an earlier release.
+     * Decodes a node's stored join count. A damaged entry is treated as empty, which is also the
+     * state of a node that has only ever run an earlier release.
      */
     static Account decode(ClusterTextRecord stored) {
       try {

@@ -126,8 +126,8 @@ public final class ClusterNode implements AutoCloseable {
    */
   public record Judges(Arbiter arbiter, FenceAgent fence) {
     /**
-     * The configuration with no arbiter and no fence agent. Once the leases of the dead nodes have
-     * expired, every node that still has a ZooKeeper session keeps running.
+     * The configuration with no arbiter and no fence agent. With this configuration, every node
+     * that still has a ZooKeeper session resumes as soon as the dead nodes' leases have expired.
      */
     public static final Judges NONE = new Judges(Arbiter.zooKeeperMajority(), FenceAgent.none());
   }
@@ -152,7 +152,7 @@ public final class ClusterNode implements AutoCloseable {
   private final IoLeaseGate gate;
   private final StorageFenceAgent disksFirst;
 
-  /** The fences of the arrays that are in use. */
+  /** The objects that fence dead nodes at the disk servers, one for each array in use. */
   private final Set<DiskServerNodeFencer> fences = new CopyOnWriteArraySet<>();
 
   /** The epoch of the last reported view. */
@@ -269,8 +269,8 @@ public final class ClusterNode implements AutoCloseable {
 
   /**
    * Returns the context for creating lockspaces and shared records that do not belong to an array.
-   * The caller must notify the lockspaces that it creates of every view change, and must leave
-   * those lockspaces before the node leaves the cluster.
+   * A caller that creates a lockspace must forward every change of the cluster view to it. The
+   * caller must also leave its lockspaces before the node leaves the cluster.
    */
   public Lockspace.Node lockspaces() {
     return new Lockspace.Node(membership.store(), loop, env, membership.standing());
@@ -321,7 +321,7 @@ public final class ClusterNode implements AutoCloseable {
 
   /**
    * Returns a future that completes when this incarnation has ended and its requests can no longer
-   * take effect. The guarantee also covers requests to disks that did not respond.
+   * take effect. The future also waits for requests that were sent to unresponsive disks.
    */
   public CompletableFuture<Void> silent() {
     return gate.quiescent().copy();
@@ -350,8 +350,8 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Starts an array like the overload with fewer parameters. This overload is for a node that can
-   * start a degraded array automatically.
+   * Starts an array on this node, joining the nodes that already use it. Use this overload on a
+   * node that can start a degraded array automatically; it otherwise works like the shorter one.
    */
   public ClusterArray assemble(
       String name,

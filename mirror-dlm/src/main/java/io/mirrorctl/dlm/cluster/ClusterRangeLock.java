@@ -29,30 +29,32 @@ import java.util.function.Function;
  * requests it.
  *
  * <p>Contract: between {@link #enter} and {@link #exit}, no other node writes to the range. While
- * this node holds the lock for writing, no other node reads the range. When the lock is granted,
- * all waiting threads enter the range before this node releases the lock again. A newly arriving
- * thread queues behind any other node that is already waiting for the lock.
+ * this node holds the lock for writing, no other node reads the range. Once the lock is granted,
+ * this node keeps it until every thread that was waiting has accessed the range. If another node is
+ * already waiting for the lock, a newly arriving thread has to wait behind that node.
  *
  * <p>When the lock is granted, the range may contain an atomic write that a dead node left
- * unfinished. Threads enter the range only after any unfinished atomic write has been recovered. A
- * pending recovery does not stop this node from releasing the lock when another node requests it.
+ * unfinished. Threads may access the range only after any unfinished atomic write has been
+ * recovered. If another node requests the lock, this node releases it without waiting for the
+ * atomic write to be recovered.
  *
  * <p>The lock is never upgraded from PR to PW; it is released and requested again. If locks were
- * upgraded, two readers on different nodes would deadlock when both wanted to write. Lock upgrades
- * could also starve a third node, because conversions overtake waiting requests.
+ * upgraded, two readers on different nodes would deadlock when both wanted to write. Upgrades could
+ * also starve a third node, because an upgrade is granted ahead of new requests that are already
+ * waiting.
  *
  * <p>Threading: may be called from any thread except the event loop.
  */
 final class ClusterRangeLock {
   /**
-   * The cost of handing a range over to another node, in points. Costs are measured in points:
-   * executing one small request for another node costs one point.
+   * The cost of handing a range over to another node, in points. One point is the cost of executing
+   * one small request on behalf of another node.
    */
   private static final int MAX_POINTS = 64;
 
   /**
-   * The number of transferred bytes that count as one point of cost. One point is the cost of
-   * executing one small request for another node.
+   * The number of transferred bytes that add one point to the estimated cost of a request. For
+   * comparison, executing a small request on behalf of another node costs one point.
    */
   private static final int BYTES_PER_POINT = 16 << 10;
 
@@ -72,7 +74,7 @@ final class ClusterRangeLock {
   /** The mode of the lock request in progress. */
   private Optional<LockMode> requested = Optional.empty();
 
-  /** The highest lock mode requested by any node that is queued ahead of this node. */
+  /** The strongest mode that another node has requested and that this node is blocking. */
   private Optional<LockMode> asked = Optional.empty();
 
   private int inside;
@@ -85,7 +87,8 @@ final class ClusterRangeLock {
   private long points;
 
   /**
-   * Whether the next local request acquires the range instead of being forwarded to another node.
+   * Whether this node will lock the range for its next request, instead of forwarding that request
+   * to another node.
    */
   private boolean takesNext;
 
@@ -200,8 +203,8 @@ final class ClusterRangeLock {
   }
 
   /**
-   * Makes the next local request acquire the range instead of being forwarded; see {@link
-   * SharedRanges#takeNext}.
+   * Makes this node take over the range with its next request, instead of forwarding that request
+   * to the current owner; see {@link SharedRanges#takeNext}.
    */
   void takeNext() {
     guard.lock();

@@ -80,7 +80,8 @@ final class ClusterRangeLockManager implements SharedRanges {
   }
 
   /**
-   * Runs a request, serialized with the requests of other nodes.
+   * Runs a request under the cluster locks for its range, so that it does not overlap with
+   * conflicting requests of other nodes.
    *
    * @param mode {@link LockMode#PR} if the request must see the writes of other nodes atomically,
    *     {@link LockMode#PW} if other nodes must see its effect atomically

@@ -15,8 +15,8 @@ import java.io.IOException;
 record ClusterRedoAreaCoordinator(
     Lockspace lockspace, PendingTakeoverCounter deaths, Runnable takeover) {
   /**
-   * Publishes the new state of the redo area, unless another node or an unfinished takeover depends
-   * on the old state.
+   * Publishes the new state of the redo area to the cluster. This method fails if another node is
+   * using the array, or if the takeover from a dead node still depends on the old state.
    */
   void change(RedoUse use) throws IOException {
     if (!Await.done(

@@ -25,11 +25,12 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The source of permits to copy data between members. While this node holds a permit, no other node
- * copies data. A permit also lets the node announce the ranges that it is copying
- * (docs/protocols/array.md, Copying). A resync holds the lock named {@code resync} in PW mode, and
- * the repair of a read error holds that lock in EX mode. When a resyncing node blocks an EX
- * request, it therefore knows that a repair is waiting.
+ * The issuer of resync permits, which give one node at a time the right to copy data between
+ * members. A permit also lets the node announce the ranges that it is copying
+ * (docs/protocols/array.md, Copying). A permit is implemented as the cluster lock named {@code
+ * resync}. A resync takes the lock in protected write (PW) mode, whereas a read-error repair takes
+ * it in exclusive (EX) mode. The requested mode thus tells a resyncing node whether a repair is
+ * waiting for the lock.
  *
  * <p>Threading: may be called from any thread except the event loop.
  */
@@ -38,8 +39,8 @@ final class ClusterResyncPermitIssuer {
   static final String RESOURCE = "resync";
 
   /**
-   * The maximum size of a resync window. The limit is 1 GiB, so that one entry in the window's mask
-   * covers at most 4 MiB.
+   * The maximum size of a resync window. A window is announced with a 256-bit mask, so the limit of
+   * 1 GiB keeps each bit from covering more than 4 MiB.
    */
   private static final long MAX_WINDOW_SECTORS = (1L << 30) / SectorRange.SECTOR_BYTES;
 
@@ -64,9 +65,9 @@ final class ClusterResyncPermitIssuer {
   private final Lock lock;
 
   /**
-   * The initial request for the lock, in null (NL) mode. Holding the lock in NL mode makes every
-   * later request a conversion. The lock manager serves conversions in order and before new
-   * requests.
+   * The initial request for the lock, in null (NL) mode. Because this node then always holds the
+   * lock, each later request is a conversion (a change of mode) rather than a new request. The lock
+   * manager grants conversions in order of arrival, ahead of any new requests.
    */
   private final CompletableFuture<LockOutcome> first;
 
@@ -81,7 +82,7 @@ final class ClusterResyncPermitIssuer {
   /** The number of repairs on this node that are waiting for a permit. */
   private final AtomicInteger repairs = new AtomicInteger();
 
-  /** Whether a repair on another node is waiting. */
+  /** Whether another node is waiting for the {@code resync} lock in order to make a repair. */
   private volatile boolean wanted;
 
   ClusterResyncPermitIssuer(Lockspace lockspace, BitmapSlotLocks slots, BroadcastChannel channel) {
@@ -101,7 +102,10 @@ final class ClusterResyncPermitIssuer {
     return turn(Kind.CHECK);
   }
 
-  /** Waits for a permit to compute checksums. Repairs on this node take precedence. */
+  /**
+   * Waits until this node holds the cluster's resync lock, so that it may compute checksums. If
+   * this node is also waiting to repair data, the repair goes first.
+   */
   Permit fill() throws IOException, InterruptedException {
     return turn(Kind.FILL);
   }
@@ -148,8 +152,8 @@ final class ClusterResyncPermitIssuer {
   }
 
   /**
-   * Reserves the right to request the cluster lock. Only one thread on this node has that right at
-   * a time. The caller must hold {@link #local}.
+   * Makes the calling thread the only thread on this node that may request the cluster's resync
+   * lock. The caller must hold {@link #local}.
    */
   private void take() throws IOException {
     if (stopped) {

@@ -42,10 +42,9 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The procedure by which a node joins a clustered array (docs/protocols/array.md). As long as the
- * joining node holds the array's {@code token} lock, no other node changes the array, joins or
- * leaves. The joining node is notified of everything that happens after it releases the {@code
- * token} lock.
+ * The procedure by which a node joins a clustered array (docs/protocols/array.md). While the
+ * joining node holds the array's {@code token} lock, other nodes cannot join, leave or change the
+ * array. After the joining node has released that lock, it is notified of every change.
  */
 final class ClusteredArrayJoiner {
   private static final System.Logger LOG = DlmLogger.of(ClusteredArrayJoiner.class);
@@ -74,8 +73,9 @@ final class ClusteredArrayJoiner {
   private final List<LeasedDevice> devices;
 
   /**
-   * The same devices as {@link #devices}, but with a read-only lease for probing. A hung probe must
-   * not delay a cluster membership change (a regroup).
+   * The same devices as {@link #devices}, but with a read-only lease for probing. The probes have
+   * their own lease so that a hung probe does not delay a change of the cluster's membership (a
+   * regroup).
    */
   private final List<LeasedDevice> probeDevices;
 
@@ -177,8 +177,8 @@ final class ClusteredArrayJoiner {
   }
 
   /**
-   * Leaves the lockspace. This method waits until the departure is complete, because the same
-   * incarnation of the node may join again.
+   * Leaves the lockspace and waits until that has completed. The wait is needed because this node
+   * may rejoin the lockspace without starting a new incarnation.
    */
   private void leave() {
     try {
@@ -422,10 +422,10 @@ final class ClusteredArrayJoiner {
   }
 
   /**
-   * Asks the other nodes to rewrite their metadata. An earlier incarnation of this node may have
-   * completed writes after its lease expired. Writes that completed after the lease expired may
-   * have overwritten newer bitmap slots and superblocks. The other nodes still have the correct
-   * metadata in memory.
+   * Asks the other nodes to rewrite the array's metadata on the disks. An earlier incarnation of
+   * this node may have completed writes after its lease expired. Those late writes may have
+   * overwritten newer bitmap slots and superblocks. The other nodes still have the correct metadata
+   * in memory.
    */
   private void repairMetadata(
       DlmClusterCoordinator port, BitmapSlotLocks.Snapshot seen, ArrayTokenLock.Held held)

@@ -33,8 +33,8 @@ final class DeadNodeTakeover {
 
   /**
    * The delays between takeover attempts. The delays are short because clients wait for the
-   * takeover. A quick retry is also useful: if a disk fails during one attempt, the disk is out of
-   * the array by the next attempt.
+   * takeover. A quick retry can also succeed, because a disk that failed during one attempt is out
+   * of the array by the next.
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofSeconds(1));
 
@@ -170,8 +170,8 @@ final class DeadNodeTakeover {
   }
 
   /**
-   * Frees all slots that are waiting for a takeover. This node already adopted the bitmap bits of
-   * the waiting slots when it assembled the array.
+   * Frees all bitmap slots that are waiting for a takeover. No bits are lost, because this node
+   * already copied them from those slots when it assembled the array.
    */
   void freeAll() throws IOException {
     for (Map.Entry<Integer, SlotState.NeedsTakeover> gone : slots.waiting().entrySet()) {

@@ -15,19 +15,20 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * A check that an array's {@link InSyncDisksRecord} is complete. If the record is complete, the
- * array may start degraded without an operator's consent. A disk can be out of date even if its
- * superblock matches the record. For example, another program may have failed that disk and written
- * to the others without updating the record. The check covers three cases:
+ * A check that an array's {@link InSyncDisksRecord} has not missed any change of the members. If
+ * the record is complete, the array may start degraded without an operator's consent. A disk can be
+ * out of date even if its superblock matches the record of in-sync disks. For example, another
+ * program may have failed one disk and written to the others without updating the record. The check
+ * covers three cases:
  *
  * <ul>
  *   <li>The {@link ClusterJoinCounter} detects whether a node of an earlier release has joined the
  *       cluster.
- *   <li>A vote detects whether ZooKeeper was restored from a backup. Each node votes by publishing
- *       its own {@linkplain LocalInSyncRecordStore copy} of the record. A majority of the nodes'
- *       copies must confirm the record in ZooKeeper, and no copy may be newer.
- *   <li>Once an operator has stopped the array, the array is assumed to have been used outside the
- *       cluster.
+ *   <li>A vote among the nodes detects whether ZooKeeper was restored from a backup. Each node
+ *       votes by publishing its local {@linkplain LocalInSyncRecordStore copy} of the record. A
+ *       majority of these copies must confirm the record in ZooKeeper, and no copy may be newer.
+ *   <li>If an operator has stopped the array, the check assumes that it has since been used outside
+ *       the cluster.
  * </ul>
  *
  * <p>Threading: any thread except the event loop. Methods block as long as ZooKeeper is
@@ -48,7 +49,7 @@ public final class DegradedStartSafetyCheck {
     this.registry = new InSyncDiskRecordStore(node, array, new ClusterNode.Start(witness, false));
   }
 
-  /** Removes an ejected node from the set of voters until the node joins again. */
+  /** Excludes an ejected node from votes on which disks are in sync, until the node joins again. */
   public static void retire(Lockspace.Node node, int ejected) throws IOException {
     new ClusterJoinCounter(node).retire(ejected);
   }
@@ -109,8 +110,9 @@ public final class DegradedStartSafetyCheck {
   }
 
   /**
-   * Returns a node's vote, which is the list of in-sync disks that the node has published. Votes of
-   * past incarnations are ignored, because they could come from a restored ZooKeeper backup.
+   * Returns a node's vote, which is the list of in-sync disks that the node has published. A list
+   * from an earlier incarnation of the node is ignored, because it could come from a restored
+   * ZooKeeper backup.
    */
   private Optional<InSyncMembers> voteOf(int voter) throws IOException {
     String text =

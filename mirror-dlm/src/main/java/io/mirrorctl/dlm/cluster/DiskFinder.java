@@ -35,7 +35,10 @@ public interface DiskFinder {
   /** The disk has not been found yet. */
   record NotFound() implements Result {}
 
-  /** The disk will not be found, so it must not be added. */
+  /**
+   * The result that this node cannot find the disk and that further searching will not help. The
+   * disk must not be added to the array.
+   */
   record Missing() implements Result {}
 
   /** Searches for a disk. */

@@ -27,11 +27,11 @@ import java.util.concurrent.ConcurrentMap;
 /**
  * A check that distinguishes a failed disk from a failure of this node's path to the disk. If only
  * the path has failed, this node stops using the array, and the other nodes keep using the member
- * (docs/protocols/array.md, A lost path). The last node of an array has no other node to ask, and
- * therefore never leaves the array.
+ * (docs/protocols/array.md, A lost path). If this node is the only one that uses the array, it has
+ * no other node to ask and keeps using the array.
  *
- * <p>The check misses a path that passes the probes and then fails while this node writes the
- * superblocks. If the check misses a path failure, the member is marked as failed on all nodes.
+ * <p>A path failure goes undetected if it occurs after the probes, while this node is writing the
+ * superblocks. An undetected path failure causes the member to be marked as failed on all nodes.
  *
  * <p>Threading: may be called from any thread except the event loop. Methods block, but not for
  * much longer than the probe timeout.
@@ -45,15 +45,16 @@ final class DiskPathFailureCheck {
   private static final System.Logger LOG = DlmLogger.of(DiskPathFailureCheck.class);
 
   /**
-   * A listener that is notified when this node must stop using the array. During the call, either
-   * this node holds the array's {@code token} lock or this node's I/O is suspended.
+   * A listener that is notified when this node must stop using the array. When the listener is
+   * called, this node holds the array's {@code token} lock or has suspended its I/O.
    */
   interface Listener {
     void lost(Loss loss);
   }
 
   /**
-   * The loss of the path to a member that another node can reach.
+   * A report that this node has lost its path to a member, although another node can still reach
+   * the member.
    *
    * @param number the number of the member; empty if the loss does not concern a single member
    * @param reachedBy the slot of the node that can reach the member; empty if no node was asked
@@ -64,8 +65,8 @@ final class DiskPathFailureCheck {
   private final MemberDiskPathProber probes;
 
   /**
-   * The members that this node has just failed to reach, with the causes. An entry is kept while a
-   * membership change is pending for its member.
+   * The members that this node has just failed to reach, each with the cause of the failure. A
+   * member stays in this map while a membership change that affects it is pending.
    */
   private final ConcurrentMap<Integer, String> unreached = new ConcurrentHashMap<>();
 
@@ -78,7 +79,9 @@ final class DiskPathFailureCheck {
     this.probes = new MemberDiskPathProber(policy.limit(), env);
   }
 
-  /** Returns whether paths are checked at all. */
+  /**
+   * Returns whether this node asks if other nodes can reach a member before it fails that member.
+   */
   boolean areChecked() {
     return policy.leaves();
   }
@@ -94,8 +97,8 @@ final class DiskPathFailureCheck {
   }
 
   /**
-   * Probes the suspect members and records those that this node cannot reach. Called before this
-   * node acquires the array's {@code token} lock.
+   * Probes the members whose I/O has failed on this node, and records which of them are
+   * unreachable. Called before this node acquires the array's {@code token} lock.
    */
   void probeSuspects(Optional<ArrayControl> array, Set<Integer> suspects) throws IOException {
     if (array.isEmpty() || suspects.isEmpty()) {
@@ -111,8 +114,8 @@ final class DiskPathFailureCheck {
   }
 
   /**
-   * Returns the members that {@link #probeSuspects} found unreachable and whose membership change
-   * is still pending.
+   * Returns the members that {@link #probeSuspects} could not reach and that are still waiting for
+   * a change of the member set.
    */
   Set<Integer> unreached() {
     return Set.copyOf(unreached.keySet());

@@ -51,12 +51,15 @@ final class DiskPathFailureDiagnoser {
   /** Whether a probe is in progress. Guarded by this. */
   private boolean busy;
 
-  /** The cached {@link Outlook} for requests that fail now, if it is known. Guarded by this. */
+  /**
+   * The cached diagnosis of which nodes could still execute a request that fails now; see {@link
+   * Outlook}. Empty if there is no diagnosis. Guarded by this.
+   */
   private Optional<Outlook> known = Optional.empty();
 
   /**
-   * The start time of the current retry period. During a retry period, this node asks clients to
-   * retry because disks have become reachable again. Guarded by this.
+   * The time at which this node began asking clients to retry the requests that failed during a
+   * brief disk outage. Guarded by this.
    */
   private long repeatedSince;
 
@@ -83,8 +86,8 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Determines whether this node, another node or no node may be able to execute the failed
-   * requests. The result covers the requests that failed before this call.
+   * Determines where the failed requests could still succeed: on this node, on another node, or
+   * nowhere. The result applies to the requests that failed before this call.
    */
   CompletableFuture<Outlook> diagnose() {
     if (!paths.areChecked() || isLost()) {
@@ -114,8 +117,8 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Records that the reply from the other nodes is overdue. Until the probe ends, new callers
-   * receive {@link Outlook#AGAIN} immediately.
+   * Records that the other nodes have not replied to the current probe in time. Until the probe
+   * ends, new callers do not wait for it and immediately receive {@link Outlook#AGAIN}.
    */
   private synchronized void overdue() {
     if (busy) {
@@ -157,8 +160,8 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * Records the end of a probe. If another probe is queued and can reuse this result, returns that
-   * probe's future.
+   * Records the end of a probe. Returns the future of the next queued probe if the result of the
+   * finished probe can also complete it.
    */
   private synchronized Optional<CompletableFuture<Outlook>> ended(Optional<Outlook> told) {
     busy = false;
@@ -229,8 +232,8 @@ final class DiskPathFailureDiagnoser {
   }
 
   /**
-   * The prospects of a request that has failed on this node. Each constant states which nodes may
-   * still be able to execute the request.
+   * Whether a request that failed on this node can still succeed. Each constant states which nodes
+   * may still be able to execute the request.
    */
   enum Outlook {
     /** No node can execute the request, because the disks have responded and rejected it. */

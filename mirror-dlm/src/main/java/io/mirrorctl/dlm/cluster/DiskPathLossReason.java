@@ -5,7 +5,7 @@ import java.util.OptionalInt;
 import java.util.function.IntFunction;
 
 /**
- * The reason why a node has abandoned an array that other nodes continue to use.
+ * The reason why this node has stopped using an array that other nodes still use.
  *
  * @param disk the member that this node cannot reach, if only one member is affected
  * @param reachedBy the number of a node that can reach the member, if this node asked another node

@@ -29,7 +29,7 @@ final class DiskServerNodeFencer {
 
   /**
    * The number of consecutive ZooKeeper reads needed to refresh this node's view of the cluster.
-   * After two reads, the view is at least as recent as any state that the node has seen before.
+   * Two reads guarantee that the view includes every change that this node has seen so far.
    */
   private static final int READS = 2;
 
@@ -90,8 +90,8 @@ final class DiskServerNodeFencer {
   }
 
   /**
-   * Schedules the fencing of the given nodes, and returns without waiting. Each disk delays further
-   * requests from this node until the given nodes are fenced on that disk.
+   * Schedules the fencing of the given nodes, and returns without waiting. This node's further
+   * requests to a disk wait until that disk has fenced the given nodes.
    */
   void fenceFirst(Map<Integer, Long> victims) {
     disks.forEach(disk -> disk.fenceFirst(victims));
@@ -112,9 +112,9 @@ final class DiskServerNodeFencer {
   }
 
   /**
-   * Fences every node incarnation that has ended, including those that were fenced before. An
-   * earlier fence may have missed an unreachable disk, and the node that should retry that fence
-   * may have left the cluster.
+   * Fences every node incarnation that has ended, including those that were fenced before. Fencing
+   * is repeated because a disk may have been unreachable the first time. The node that was
+   * responsible for retrying may have left the cluster since.
    */
   void fenceEndedIncarnations() throws IOException {
     awaitView();

@@ -24,8 +24,8 @@ import java.util.Set;
  */
 final class DlmClusterCoordinator implements ClusterPort {
   /**
-   * The name of the lockspace setting for {@link #redo}. Nodes that do not support the redo area
-   * omit this setting.
+   * The name of the lockspace setting that stores the state of the redo area; see {@link #redo}.
+   * Nodes that do not support the redo area omit this setting.
    */
   static final String REDO = "atomic writes";
 
@@ -94,8 +94,8 @@ final class DlmClusterCoordinator implements ClusterPort {
   }
 
   /**
-   * Returns the slots of the other nodes. If this node does not hold the array's token lock, the
-   * result also covers nodes that are about to use the array.
+   * Returns the slots of the other nodes that use the array. Nodes that are still joining are also
+   * included, unless this node holds the array's token lock.
    */
   @Override
   public Set<Integer> otherSlots() {
@@ -169,8 +169,8 @@ final class DlmClusterCoordinator implements ClusterPort {
   }
 
   /**
-   * Returns the lockspace setting for the redo area or the checksums. All nodes that start the
-   * array must use the same setting.
+   * Returns the state of the redo area or the checksums as the text of a lockspace parameter. All
+   * nodes that start the array must have the same value for that parameter.
    */
   static Optional<String> text(RedoUse use) {
     return switch (use) {

@@ -98,9 +98,9 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Records the members that this node uses to start the array. If every node in the cluster runs a
-   * release that maintains the record, this method also marks the record as complete (sealed). The
-   * caller must hold the array's token.
+   * Records the members that this node uses to start the array. This method also marks the record
+   * as complete (sealed), unless some node runs an earlier release that does not update the record.
+   * The caller must hold the array's cluster-wide lock (the token).
    */
   void recordStart(InSyncMembers members) throws IOException {
     record(members);
@@ -112,7 +112,7 @@ final class InSyncDiskRecordStore {
 
   /**
    * Marks the record as possibly incomplete until the array is started again. The caller does not
-   * need the array's token.
+   * have to hold the lock that serializes changes to the array (the token).
    */
   void unseal() throws IOException {
     replace(known -> known.map(record -> record.withSeal(OptionalLong.empty())));
@@ -127,8 +127,8 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Records a membership change that another node has made, unless the record already has the same
-   * or a higher event count.
+   * Records a membership change that another node has made, but only if its event count is higher
+   * than the stored one.
    */
   void recordIfNewer(InSyncMembers members) throws IOException {
     update(members, known -> known.members().events() >= members.events());
@@ -165,9 +165,9 @@ final class InSyncDiskRecordStore {
   }
 
   /**
-   * Decodes a record, and treats an unreadable record as missing. The next update replaces the
-   * unreadable record. If the unreadable record were kept, it would become outdated and mislead a
-   * release that can read it.
+   * Decodes a record, and treats an unreadable record as missing. The next update overwrites the
+   * unreadable record. Leaving it in place would be unsafe, because another software release might
+   * be able to read it and would trust its outdated content.
    */
   private Optional<InSyncDisksRecord> decodeLeniently(ClusterTextRecord stored) {
     try {

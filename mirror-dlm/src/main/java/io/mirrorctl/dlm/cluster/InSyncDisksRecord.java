@@ -15,14 +15,14 @@ import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
- * The cluster's record of which disks hold the current data of an array. Nothing is written to a
- * failed disk, so the disk's own superblock cannot show that the disk is stale.
+ * The cluster's record of which disks hold the current data of an array. The record is needed
+ * because a failed disk receives no more writes, so its own superblock never says that it is stale.
  *
  * <p>The record itself may be out of date. Earlier releases and Linux do not update the record, and
- * ZooKeeper may have been restored from a backup. A disk that the record lists as dropped counts as
- * stale only if it was not re-added later. The disk's event count shows whether the disk was
- * re-added. Because the record may be out of date, only {@link DegradedStartSafetyCheck} can
- * conclude that a disk is current.
+ * ZooKeeper may have been restored from a backup. For example, a disk that is listed as dropped may
+ * have been re-added since, in which case it is not stale. The disk's event count shows whether the
+ * disk was re-added. Because the record may be out of date, only {@link DegradedStartSafetyCheck}
+ * can conclude that a disk is current.
  *
  * @param dropped the disks that are no longer in sync, oldest first. Each disk maps to the last
  *     event count at which the disk was in sync
@@ -95,9 +95,9 @@ record InSyncDisksRecord(
   }
 
   /**
-   * Returns whether starting the array from these disks would serve stale data. The record is
-   * ignored if all disks are present and the record's event count is higher than that of every
-   * recorded member. The record is ahead of all members if the recorded start failed or the whole
+   * Returns whether starting the array from these disks would serve stale data. This record is
+   * ignored if all disks are present and every disk that it lists has a lower event count than the
+   * record. The record can be newer than all disks if a start of the array failed, or if the whole
    * array was restored from a backup. After a failed start or a full restore, no newer disk exists,
    * so the superblocks determine which disks are current.
    */

@@ -160,8 +160,8 @@ final class IoLeaseGate implements IoLease {
   }
 
   /**
-   * Returns a future that completes when no request is in flight. Call this after {@link #hold} or
-   * {@link #end(String)}.
+   * Returns a future that completes when no request is in flight. The caller must first stop new
+   * requests with {@link #hold} or {@link #end(String)}.
    */
   CompletableFuture<Void> drained() {
     var result = new CompletableFuture<Void>();
@@ -256,8 +256,8 @@ final class IoLeaseGate implements IoLease {
   }
 
   /**
-   * Returns the first writes that completed after the lease had expired, up to {@link
-   * #MAX_LATE_WRITES}.
+   * Returns the writes that completed after the lease had expired. Only the first {@link
+   * #MAX_LATE_WRITES} writes are recorded.
    */
   List<PostLeaseWriteRange> lateWrites() {
     synchronized (late) {

@@ -12,8 +12,8 @@ import java.util.UUID;
  */
 public interface LocalInSyncRecordStore {
   /**
-   * An implementation that stores nothing. A node with this implementation never confirms the
-   * record in ZooKeeper.
+   * An implementation that stores nothing. A node that uses it has no local copy with which to
+   * confirm ZooKeeper's record of the in-sync disks.
    */
   LocalInSyncRecordStore NONE =
       new LocalInSyncRecordStore() {

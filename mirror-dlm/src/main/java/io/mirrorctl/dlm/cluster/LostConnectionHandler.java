@@ -29,21 +29,21 @@ import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * A handler for lost connections to disk servers. This node may lose its path to a server that
- * other nodes can still reach. If requests are waiting for that server, this node abandons the
- * array within seconds (docs/protocols/array.md, A lost path).
+ * other nodes can still reach. If requests are waiting for such a server, this node abandons the
+ * array within seconds (see "A lost path" in docs/protocols/array.md).
  *
  * <p>Invariant P4: the waiting requests keep their ranges locked and receive no reply until the
- * disk server has terminated this node's session. Another node asks the disk server to terminate
- * this node's session. As a result, no request takes effect after it has been reported as failed.
+ * disk server has terminated this node's session. Because this node cannot reach the server,
+ * another node requests the termination on its behalf. As a result, no request takes effect after
+ * it has been reported as failed.
  *
  * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be marked as
  * failed.
  *
- * <p>The session cannot be terminated early if this node does not know the server's name. Early
- * termination is also impossible if the server or a node runs an earlier release. Early termination
- * also fails if the node that holds the array's token lock is waiting for the blocked requests. If
- * the session cannot be terminated early, the requests wait until the member counts as
- * unresponsive.
+ * <p>The lost session cannot be terminated early in three cases. First, this node may not know the
+ * server's name. Second, the server or a node may be running an earlier release. Third, the node
+ * that holds the array's token lock may itself be waiting for the blocked requests. If the session
+ * cannot be terminated early, the requests wait until the member counts as unresponsive.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -60,8 +60,8 @@ final class LostConnectionHandler {
   private static final Duration QUERY_INTERVAL = Duration.ofSeconds(1);
 
   /**
-   * A terminated session with a disk server, together with the slot of a node that can still reach
-   * the server's disk.
+   * A lost session that the disk server has confirmed as terminated. The {@code slot} field
+   * identifies a node that can still reach the server's disk.
    */
   private record Confirmed(
       int number, DiskServerSessionRecovery sessions, LostSession session, int slot) {}
@@ -124,7 +124,10 @@ final class LostConnectionHandler {
     return Timeouts.unreachableDisk(store.sessionTimeout());
   }
 
-  /** Runs an action unless another node can reach the member. This method does not block. */
+  /**
+   * Runs the given action unless another node can reach the member. If path checking is disabled,
+   * the other nodes are not asked. This method does not block.
+   */
   void confirmUnreachable(int number, Runnable confirmed) {
     if (paths.isLost()) {
       return;
@@ -185,9 +188,10 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Returns whether all other nodes understand the {@code Cut} message. If the sender of a message
-   * dies, another node may have to redeliver the message. A node halts if it has to redeliver a
-   * message that it cannot read.
+   * Returns whether all other nodes understand the {@code Cut} message, which reports a lost
+   * session with a disk server. All nodes must understand a message, because any of them may have
+   * to redeliver it if the sender dies. A node halts if it cannot decode a message that it must
+   * redeliver.
    */
   private boolean allKnowCut() throws IOException {
     for (Incarnation other : slots.nodes()) {
@@ -199,8 +203,9 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Asks the other nodes to terminate all disk server sessions that this node has lost. Returns an
-   * empty list if abandoning the array would still force this node to wait for a member.
+   * Asks the other nodes to have the disk servers terminate this node's lost sessions. Returns an
+   * empty list if a session cannot be terminated or another member is unresponsive. In either case,
+   * this node could not abandon the array without waiting for that member.
    */
   private static List<Confirmed> cutAll(ArrayTokenLock.Held held, ArrayControl array)
       throws IOException {

@@ -39,8 +39,8 @@ import java.util.function.Supplier;
 final class MemberChangeCoordinator {
   /**
    * The timeout for disk I/O during a change of members. The timeout equals the time limit for
-   * replies from other nodes. Without the timeout, a node with hung I/O could keep the array's
-   * token.
+   * replies from other nodes. Without it, a node with hung I/O could hold the lock that serializes
+   * changes to the array (the token) indefinitely.
    */
   private static final Duration LIMIT = ClusteredArrayJoiner.ANSWER_LIMIT;
 
@@ -76,8 +76,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Runs a task, and halts the node if the task times out. The task must not wait for anything
-   * except this node's own I/O to the member disks.
+   * Runs a task, and halts the node if the task times out. The task may block only on this node's
+   * own I/O to the member disks.
    */
   private <T> T withTimeout(String what, Task<T> work) throws IOException {
     Future<?> limit =
@@ -216,8 +216,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Performs the change of members. Returns false if another member has failed in the meantime, so
-   * that the other nodes must first be asked about it.
+   * Performs the change of members. Returns false if an additional member has failed in the
+   * meantime, because the other nodes must first be asked about that failure.
    */
   private boolean apply(ArrayTokenLock.Held held, SetChange change) throws IOException {
     runWithTimeout("holding I/O", change::hold);
@@ -259,9 +259,10 @@ final class MemberChangeCoordinator {
 
   /**
    * Pauses I/O on the other nodes and returns when those nodes have no requests in flight. A node
-   * that reports an unresponsive member may still have requests in flight to that member. If a node
-   * reports an unresponsive member, this method queries the node again, because the member may have
-   * to stay in the array.
+   * may reply early to report that a member disk is unresponsive, while its requests to that disk
+   * are still in flight. The unresponsive disk may have to stay in the array, so its requests
+   * cannot simply be ignored. This method therefore repeats the pause request until no node reports
+   * another unresponsive disk.
    */
   private static void holdOthers(
       ArrayTokenLock.Held held, Supplier<Hold> message, Consumer<MemberFailureReport> listener)
@@ -276,8 +277,8 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Agrees on the set of members with the other nodes. If the failing members are the last in-sync
-   * members, those members stay in the array, and all nodes must wait until the members respond.
+   * Agrees on the set of members with the other nodes. If no other in-sync member would remain, the
+   * failing members stay in the array, and all nodes must wait for them to respond.
    */
   private Committed agree(ArrayTokenLock.Held held, ArrayControl array, Set<Integer> failing)
       throws IOException {
@@ -293,15 +294,15 @@ final class MemberChangeCoordinator {
     return agree(held, array, Set.of());
   }
 
-  /** Pauses I/O on this node and returns the additional members that have failed on this node. */
+  /** Pauses I/O on this node, and returns any further members that this node has seen fail. */
   private Set<Integer> hold(ArrayControl array, Set<Integer> failing, boolean again)
       throws IOException {
     return withTimeout("holding I/O", () -> array.hold(failing, again).failing());
   }
 
   /**
-   * Returns the given members if the array can run without them. If the array needs those members,
-   * the result is empty and the nodes keep waiting for them.
+   * Returns the given members if the array can run without them, and an empty set otherwise. The
+   * nodes keep waiting for members that the array needs.
    */
   private static Set<Integer> expendable(ArrayControl array, Set<Integer> members) {
     return array.canDoWithout(members) ? Set.copyOf(members) : Set.of();
@@ -309,8 +310,8 @@ final class MemberChangeCoordinator {
 
   /**
    * Records the change of members in ZooKeeper, makes all nodes adopt the change, and then
-   * finalizes the superblocks. I/O stays paused, so the cluster knows which disks will miss a write
-   * before that write is acknowledged.
+   * finalizes the superblocks. I/O stays paused throughout, so no write is acknowledged until the
+   * cluster knows which disks no longer receive writes.
    *
    * @return the final event count of the superblocks
    */

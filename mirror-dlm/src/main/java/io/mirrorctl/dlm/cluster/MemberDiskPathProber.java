@@ -19,8 +19,8 @@ import java.util.concurrent.Future;
 final class MemberDiskPathProber {
 
   /**
-   * The delays between probe attempts. The time limit of a probe normally ends the retries before
-   * the longest delay is reached.
+   * The delays between probe attempts. A probe normally times out before the delay reaches its
+   * maximum.
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofHours(1));
 

@@ -38,7 +38,10 @@ final class NewDiskFencingGuard {
   /** The maximum time for which the search for a disk may stall the whole array. */
   private static final Duration SEARCH_TIMEOUT = Duration.ofSeconds(1);
 
-  /** How long the result of a search is kept, so that the adding node can ask again. */
+  /**
+   * How long the result of a disk search is kept, so that the node that is adding the disk can ask
+   * for it again.
+   */
   private static final Duration RESULT_RETENTION = Duration.ofMinutes(1);
 
   private final String array;
@@ -46,7 +49,10 @@ final class NewDiskFencingGuard {
   private final IoLease lease;
   private final DiskFinder finder;
 
-  /** The disk searches that have exceeded the timeout, indexed by disk UUID. */
+  /**
+   * The searches for new disks that are still running after their timeout, or whose late result has
+   * not been collected yet. The key is the disk's UUID.
+   */
   private final ConcurrentMap<UUID, CompletableFuture<DiskFinder.Result>> searches =
       new ConcurrentHashMap<>();
 
@@ -87,7 +93,7 @@ final class NewDiskFencingGuard {
         });
   }
 
-  /** An action that takes over a disk. The disk belongs to the array when the action returns. */
+  /** An action that adds a disk to the array. When the action returns, the array owns the disk. */
   interface DiskConsumer {
     void take(LeasedDevice disk) throws IOException;
   }

@@ -19,15 +19,18 @@ public record PathPolicy(boolean leaves, Duration limit) {
   private static final Duration MAX_LIMIT = Duration.ofSeconds(10);
 
   /**
-   * The policy under which a node stops using the array if it loses a member that another node can
-   * still reach.
+   * The policy that makes a node stop using the array when it cannot reach a member that another
+   * node still can.
    */
   public static final PathPolicy LEAVE = new PathPolicy(true, Timeouts.PATH_PROBE);
 
   /** The member is failed on all nodes, as md does. */
   public static final PathPolicy FAIL = new PathPolicy(false, Timeouts.PATH_PROBE);
 
-  /** Validates the limit, which must leave the queried nodes enough time to answer. */
+  /**
+   * Validates the time limit, which must be short enough for the other nodes to answer a query in
+   * time.
+   */
   public PathPolicy {
     checkArgument(
         limit.isPositive() && limit.compareTo(MAX_LIMIT) <= 0,

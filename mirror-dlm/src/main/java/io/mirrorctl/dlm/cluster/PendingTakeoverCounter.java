@@ -6,8 +6,8 @@ import java.util.Set;
 import java.util.TreeSet;
 
 /**
- * A counter of how often a dead node's slot has started to wait for a takeover. The counter is
- * updated on the event loop and may be read by any thread.
+ * A counter that increases each time a node dies and leaves a bitmap slot for another node to take
+ * over. The counter is updated on the event loop and may be read by any thread.
  */
 final class PendingTakeoverCounter {
   private final Set<Integer> waiting = new TreeSet<>();

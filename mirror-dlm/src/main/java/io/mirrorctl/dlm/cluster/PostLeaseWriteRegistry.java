@@ -10,26 +10,27 @@ import java.util.UUID;
 
 /**
  * A registry of a node's late writes, grouped by array. A write is late if it completes after the
- * node's lease has expired. The late writes in the registry come from earlier incarnations of the
- * node. The node repairs the affected ranges when it starts using the array again
- * (docs/protocols/fencing.md). The registry survives the end of an incarnation, but is lost when
- * the process exits.
+ * node's lease has expired. The registry holds writes from the node's earlier periods of cluster
+ * membership (incarnations). The node repairs the affected ranges when it starts using the array
+ * again (docs/protocols/fencing.md). The registry survives when the node drops out of the cluster,
+ * but is lost when the process exits.
  *
  * <p>Some damage from late writes is not repaired.
  *
  * <ul>
  *   <li>Late writes are not repaired if the node does not return or its process has exited.
- *   <li>Newer data is lost if a late write overwrote the data on all members. A late write to a
- *       single member also loses data if another node copies from that member before the repair. A
- *       rebuild or a takeover can make such a copy.
- *   <li>A late superblock write may undo a more recent change. The node does not repair a late
- *       superblock write that it detects after all other nodes have left.
+ *   <li>Newer data is lost if a late write overwrote it on all members. If a late write hit only
+ *       one member, data is still lost when another node copies from that member before the repair.
+ *       Both a rebuild and a takeover may copy from the damaged member.
+ *   <li>A late superblock write may undo a more recent change. The node does not repair the
+ *       superblock if it notices the late write only after all other nodes have left.
  *   <li>A late write of a bitmap page may hit a slot that now belongs to another node. Until the
- *       stale bitmap page is repaired, the disk looks like an old snapshot to the slot's new owner.
- *       If the new owner checks the disk before the repair, the disk is failed and has to be
- *       re-added.
- *   <li>A late write to the redo area is not repaired. The stale redo record overwrites newer data
- *       if the slot's next owner dies before making its first atomic write.
+ *       stale bitmap page is repaired, the slot's new owner would mistake the disk for an old
+ *       snapshot. If that node checks the disk before the repair, the disk is marked as faulty and
+ *       has to be re-added.
+ *   <li>A late write to the redo area (the journal for atomic writes) is not repaired. If the
+ *       slot's next owner dies before its first atomic write, the stale journal record is replayed
+ *       over newer data.
  * </ul>
  *
  * <p>Threading: safe to call from any thread.

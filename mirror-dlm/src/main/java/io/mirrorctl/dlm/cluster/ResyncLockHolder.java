@@ -32,8 +32,9 @@ public record ResyncLockHolder(int slot, Work work) {
   }
 
   /**
-   * Finds the node that holds or is waiting for the resync lock. Repairs of read errors are
-   * ignored. A node that computes checksums is returned only if no other work is waiting.
+   * Finds the node that holds or is waiting for the resync lock. A node that is only repairing a
+   * read error is ignored. A node that is computing checksums is returned only if no other node
+   * wants the lock for other work.
    *
    * @param table a lock table that contains {@link ClusterResyncPermitIssuer#RESOURCE}
    */
@@ -56,8 +57,8 @@ public record ResyncLockHolder(int slot, Work work) {
 
   /**
    * Returns the kind of work that a lock owner does, based on the annotation that the owner
-   * attached to the lock. A waiting node also has an annotation, because a waiting node holds the
-   * lock in null (NL) mode.
+   * attached to the lock. Even a node that is still waiting for the lock has an annotation, because
+   * it holds the lock in null (NL) mode.
    */
   private static Work work(LockTable.Resource lock, LockOwner owner) {
     Bytes note =

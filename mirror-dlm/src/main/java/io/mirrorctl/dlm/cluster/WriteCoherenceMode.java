@@ -11,11 +11,12 @@ public enum WriteCoherenceMode {
    */
   CLIENTS,
   /**
-   * Locks on ranges of the array serialize the requests of all nodes. Each request takes effect
+   * The nodes serialize their requests by locking ranges of the array. Each request takes effect
    * between its start and its response. If one node issues two overlapping multi-block requests,
-   * their order may differ from block to block. Moving a lock to another node costs one or two
-   * ZooKeeper commits. A range lock moves when a node other than its holder writes to the range.
-   * The lock also moves when a node reads a range that another node has written.
+   * they may take effect in a different order in each block. Moving a lock to another node costs
+   * one or two ZooKeeper commits. A node that writes to a range takes the range's lock over from
+   * its current holder. A node also takes the lock over when it reads a range that another node has
+   * written.
    */
   RANGE_LOCKS
 }

@@ -6,19 +6,19 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * An exclusive (EX) grant that a node may cache after the application has released the lock. When
- * the cache is open, the stored lock record shows that this node holds EX and that no node is
- * waiting. With an open cache, any thread may acquire and release the lock locally. To the other
- * nodes, the lock appears to be held continuously.
+ * An exclusive (EX) grant that a node may cache after the application has released the lock. The
+ * cache can be used (is <em>open</em>) only while the stored lock record shows that this node holds
+ * EX and that no node is waiting. While the cache is open, any thread may acquire and release the
+ * lock without accessing the store. To the other nodes, the lock appears to be held continuously.
  *
  * <p>Threading: any thread may call {@link #convert}, {@link #leave} and {@link #isIdle}. The other
- * methods run on the event loop. Other threads can change the lock's mode only when the cache is
- * open.
+ * methods run on the event loop. Threads other than the event loop can change the lock's mode only
+ * while the cache is open.
  */
 final class CachedExclusiveLockGrant {
   /**
-   * The time within which a released lock must be reacquired to qualify for caching. A qualifying
-   * lock may be cached at its next release.
+   * How soon after its release a lock must be acquired again to count as frequently used. A
+   * frequently used lock may be cached when it is next released.
    */
   static final Duration REUSE_WINDOW = Duration.ofSeconds(1);
 
@@ -39,14 +39,14 @@ final class CachedExclusiveLockGrant {
   private long releasedMillis;
 
   /**
-   * The version of the lock record just after this node's latest change of the grant. A change of
-   * the grant means that this node obtained a grant or gave up a cached one.
+   * The version that the lock record had just after this node last obtained the lock or gave up a
+   * cached grant.
    */
   private long version = NEVER;
 
   /**
-   * The version of the lock record after this node's last commit. The version is recorded only if
-   * the commit was confirmed and granted no lock to another node.
+   * The version of the lock record after this node's last commit. This field holds no version if
+   * that commit was not confirmed, or if it granted the lock to another node.
    */
   private long written = NEVER;
 
@@ -88,8 +88,9 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Closes the cache because the next request will use the stored lock record. Local conversions of
-   * the lock are disabled until the event loop receives the next request.
+   * Stops serving requests from the cached grant, because the next request will use the lock record
+   * in the store. The lock cannot be converted locally until that next request has reached the
+   * event loop.
    */
   synchronized void leave() {
     left++;
@@ -97,8 +98,8 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Records that a request has reached the event loop. The request must have been announced earlier
-   * by a call to {@link #leave}.
+   * Records that a lock request has reached the event loop. Each call must match an earlier call to
+   * {@link #leave}.
    */
   synchronized void arrived() {
     left--;
@@ -109,7 +110,8 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Opens the cache, so that the lock can be acquired and released outside the event loop.
+   * Enables the cached grant, so that the lock can be acquired and released locally, without the
+   * event loop.
    *
    * @param last the highest grant number that a local grant may have; grants of other nodes will
    *     have higher numbers
@@ -131,7 +133,7 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Records that a request was granted and that the grant is about to be reported.
+   * Records that a lock request was granted, just before the requester is notified.
    *
    * @param now the version of the lock record
    * @return the grant to report. If no other node has changed the record since this node's last
@@ -147,7 +149,10 @@ final class CachedExclusiveLockGrant {
     return new Grant(grant.mode(), grant.value(), grant.generation(), number, grant.notes());
   }
 
-  /** Returns whether the record shows an EX grant that may be cached. */
+  /**
+   * Returns whether the lock record contains this owner's exclusive (EX) grant, with the flag that
+   * allows caching.
+   */
   boolean isIn(LockRecord record) {
     return record
         .of(lock.owner())
@@ -155,7 +160,7 @@ final class CachedExclusiveLockGrant {
         .isPresent();
   }
 
-  /** Records that this node's commit has changed the record. */
+  /** Updates the cached state after this node has committed a change to the lock record. */
   void wrote(LockRecord before, LockRecord after, int made) {
     boolean held = isExclusive(before);
     boolean holds = isExclusive(after);
@@ -186,24 +191,24 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Returns whether the lock's current or pending acquisition is a quick reacquisition. In a quick
-   * reacquisition, this node takes a lock that it released recently and that no other node has held
-   * since.
+   * Returns whether this node is taking the lock again soon after releasing it, with no other
+   * holder in between. The result applies to the current or pending acquisition.
    */
   boolean isReacquired() {
     return again;
   }
 
   /**
-   * Predicts the result of {@link #isReacquired}, assuming that the lock is granted in EX mode now.
+   * Returns what {@link #isReacquired} would return if the lock were granted in exclusive (EX) mode
+   * now.
    */
   boolean wouldBeReacquired(LockRecord record, int now) {
     return isExclusive(record) ? again : isWithinReuseWindow(now);
   }
 
   /**
-   * Records that this node has committed a change that either released the cached grant or marked
-   * the lock as in use.
+   * Records that this node no longer has a cached grant, because its last commit either released
+   * the lock or marked it as in use.
    */
   void recordReturned() {
     releasedVersion = NEVER;

@@ -14,10 +14,10 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * This node's cached copy of one store entry. The cache also tracks whether the copy may be stale.
- * Each change notification raises a lower bound on the version of the stored entry. The copy is
- * stale if its version is lower than the notifications imply. This node need not reread the entry
- * after its own commits, because it knows which versions they produce. If an entry is deleted and
- * recreated, its version starts again at 0; see {@link LockRecordCleaner}.
+ * By counting change notifications, the cache knows the minimum version that the stored entry has
+ * reached. The copy is stale if it is older than the minimum version of the stored entry. This node
+ * need not reread the entry after its own commits, because it knows which versions they produce. If
+ * an entry is deleted and recreated, its version starts again at 0; see {@link LockRecordCleaner}.
  */
 final class CachedStoreEntry<T> {
   /** The version of an entry that does not exist. A newly created entry has version 0. */

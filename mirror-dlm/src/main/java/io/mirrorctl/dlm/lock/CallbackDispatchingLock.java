@@ -25,8 +25,8 @@ final class CallbackDispatchingLock implements Lock {
   }
 
   /**
-   * Returns a future that completes when earlier requests have been submitted and abandoned
-   * requests have been withdrawn.
+   * Returns a future that completes when this lock is ready for its next request. By then, all
+   * earlier requests have been submitted, and any abandoned ones have been withdrawn.
    */
   synchronized CompletableFuture<?> ready() {
     return member.isEnded() ? CompletableFuture.completedFuture(null) : ready;

@@ -32,7 +32,10 @@ final class DeadMemberLockPurger {
   private final LockspaceViewTracker follower;
   private Optional<Loop.Timer> timer = Optional.empty();
 
-  /** The version of the view that this node wrote to freeze the lockspace. */
+  /**
+   * The version of the lockspace view in which this node froze lock grants, in order to purge the
+   * locks of dead members.
+   */
   private long frozenByUs = NONE;
 
   /** The version of the view for which a freeze or purge is in progress. */

@@ -216,8 +216,8 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Returns the lock record as it would be if this node had not cached the lock. The next request
-   * for this lock is applied to the returned record.
+   * Returns the lock record as it would be if this node had not cached the lock. The next lock
+   * request uses the returned record as its starting point.
    */
   LockRecord recordWithoutCachedGrant() {
     LockRecord now = record.content();
@@ -240,8 +240,9 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Sets whether this node is currently committing the release of a cached grant. Releasing a
-   * cached grant updates the lock record to show the mode that is actually in use.
+   * Sets whether this node is in the middle of giving up a lock that it has only been caching.
+   * Giving up a cached lock takes a commit, which lowers the mode in the lock record to the mode
+   * that is actually in use.
    */
   void givesBack(boolean now) {
     givesBack = now;
@@ -270,7 +271,8 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Records that the given request was granted. From now on, this node treats the mode as held.
+   * Records that the given request was granted. From now on, this node considers itself to hold the
+   * lock in the granted mode.
    *
    * @return the grant to report
    */
@@ -282,25 +284,29 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Re-enables the blocking callback. This method is called when no owner is waiting for the lock
-   * and the next grant will bypass the event loop.
+   * Re-enables the callback that tells the holder when its lock blocks another owner. This method
+   * is called when the lock has no waiters and will next be granted directly, without the event
+   * loop.
    */
   void rearmBlockingCallback() {
     notifiedMode = Optional.empty();
   }
 
-  /** Records that this owner now holds the given mode. The stored lock record does not change. */
+  /**
+   * Records in memory that this node now holds the lock in the given mode. The stored lock record
+   * does not change.
+   */
   void uses(LockMode mode) {
     granted = Optional.of(mode);
     guaranteedMode = granted;
   }
 
   /**
-   * Drops the watch on the lock record unless the watch is needed. A lock with a blocking callback
-   * always needs the watch. A lock also needs the watch if its request is queued, or if other
-   * owners may be waiting. The watch tells the holder which owners are queued, so that it can
-   * release the lock in one commit. PW and EX have a single holder, so a change to the record does
-   * not wake many nodes.
+   * Stops watching the lock record for changes, unless this lock still needs the notifications. A
+   * lock with a blocking callback always needs them. A lock also needs notifications while its
+   * request is queued, or while other owners may be waiting for it. A holder that watches the
+   * record already knows which owners are queued, so it can release the lock in one commit.
+   * Watching is cheap in the write modes PW and EX, which have only one holder to notify.
    */
   private void dropWatchIfUnneeded() {
     if (blocking.isEmpty() && !isWriting() && !waits() && !kept.isIn(record.content())) {
@@ -361,8 +367,9 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Evaluates the cached lock record if it is current. An outdated record is read again if its
-   * changes could affect this lock.
+   * Acts on the cached lock record if the record is up to date, for example by completing a granted
+   * request. If the cached record is outdated and this lock depends on it, this method rereads the
+   * record first.
    */
   void follow() {
     if (isCommitting() || closed) {
@@ -403,8 +410,9 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Processes the cached record: completes a granted request, updates the lock cache and runs the
-   * blocking callback. Does nothing while grants are frozen.
+   * Reacts to the cached lock record: reports a request that was granted, updates the lock cache
+   * and runs the blocking callback. Does nothing while the lockspace is not delivering grants, for
+   * example during recovery.
    */
   void evaluateRecord() {
     if (closed || !record.isFresh() || !member.mayDeliver(record.content())) {

@@ -369,8 +369,8 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Rereads all lock records, because the cached copies may belong to records that have been
-   * deleted.
+   * Rereads all lock records, because some of the cached records may have been deleted from the
+   * store.
    */
   void recordsWereRemoved() {
     eachLock(DefaultLock::refresh);
@@ -410,8 +410,8 @@ final class DefaultLockspace extends EventLoopComponent implements Lockspace {
   }
 
   /**
-   * Returns whether this member may deliver grants and blocking callbacks based on the given lock
-   * record.
+   * Returns whether it is safe to act on the given lock record, by reporting grants and running
+   * blocking callbacks.
    */
   boolean mayDeliver(LockRecord record) {
     if (!isJoined() || !follower.isSettled()) {

@@ -150,7 +150,10 @@ abstract class EventLoopComponent {
         _ -> then.accept(Maps.transformValues(reads, CompletableFuture::join)));
   }
 
-  /** Returns the store's own exception rather than its underlying cause. */
+  /**
+   * Returns the first {@code StoreException} in the failure's chain of causes, or the root cause if
+   * there is none.
+   */
   private static Throwable storeCause(Throwable failure) {
     return Throwables.getCausalChain(failure).stream()
         .filter(StoreException.class::isInstance)

@@ -20,8 +20,8 @@ public interface Lock {
 
   /**
    * Returns the mode that is held. An upgrade takes effect when it is granted. A downgrade takes
-   * effect as soon as it is requested. The result is empty once the lock is being unlocked or the
-   * node leaves the lockspace. The result is also empty as long as the node's lease is expired. The
+   * effect as soon as it is requested. The result is empty once unlocking has begun or the node has
+   * begun to leave the lockspace. The result is also empty while the node's lease is expired. The
    * caller can rely on the returned mode for the duration of {@link
    * io.mirrorctl.dlm.member.Lease#remaining()}.
    */
@@ -49,9 +49,9 @@ public interface Lock {
   void convert(LockRequest request, Consumer<LockOutcome> done);
 
   /**
-   * Cancels the request or {@linkplain Lockspace#run run} in progress, if there is one. The request
-   * ends with {@link LockOutcome.Cancelled}, unless it completes before the cancellation takes
-   * effect.
+   * Cancels the lock request or the {@linkplain Lockspace#run sequence of requests} that is in
+   * progress, if there is one. The request ends with {@link LockOutcome.Cancelled}, unless it
+   * completes before the cancellation takes effect.
    */
   void cancel();
 

@@ -17,7 +17,10 @@ import java.util.Set;
  * cached lock that it has not acquired for some time.
  */
 final class LockCache {
-  /** The maximum number of cached locks, each of which costs a watch. */
+  /**
+   * The maximum number of cached locks. The number is limited because each cached lock needs a
+   * ZooKeeper watch.
+   */
   static final int MAX_CACHED_LOCKS = 1000;
 
   private final DefaultLockspace member;
@@ -48,8 +51,8 @@ final class LockCache {
   }
 
   /**
-   * Disables local conversions (conversions without a commit) for all cached locks. Local
-   * conversions stay disabled until the lock records have been evaluated again.
+   * Stops all cached locks from changing their mode locally, that is, without a commit to the
+   * store. Local mode changes are allowed again only after the lock records have been rechecked.
    */
   void close() {
     kept.forEach(lock -> lock.kept().close());
@@ -115,8 +118,7 @@ final class LockCache {
   }
 
   /**
-   * Returns whether another owner has queued a probe, which is a request whose only purpose is to
-   * learn whether the lock is in use.
+   * Returns whether another owner has queued a request only to find out whether the lock is in use.
    */
   private static boolean hasProbingWaiter(LockRecord record) {
     return record.entries().stream()
@@ -126,10 +128,10 @@ final class LockCache {
   }
 
   /**
-   * Returns whether the lock may be converted locally, without a commit. Local conversions are not
-   * allowed if the lock record contains a value block or an owner's note. A lock with a value or a
-   * note needs a commit, so that other nodes see every value and every note. The commit also keeps
-   * the value valid if a node releases the lock and then dies.
+   * Returns whether this node may change the lock's mode in memory, without a commit to the store.
+   * A commit is required if the lock has a nonzero value block or if an owner has attached a note.
+   * Without a commit, other nodes would miss changes to the value or the notes. The commit also
+   * keeps the value valid if a node releases the lock and then dies.
    */
   private boolean mayOpen(DefaultLock lock, LockRecord record) {
     boolean plain =

@@ -22,8 +22,8 @@ final class LockCommitPlan {
   private final List<Grant> grants = new ArrayList<>();
 
   /**
-   * The lock whose request is refused. The commit checks the version of that lock's record, so that
-   * a refusal is never based only on cached state.
+   * The lock, if any, whose request this plan refuses. The commit verifies that this lock's record
+   * is unchanged, so that an outdated cache cannot cause a refusal.
    */
   private Optional<DefaultLock> refused = Optional.empty();
 
@@ -71,7 +71,8 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns whether the lock has no waiters and might be cached by a holder that no longer uses it.
+   * Returns whether the lock might be held only because a node has cached it after use. The result
+   * is false if any request is waiting for the lock.
    */
   private boolean mayBeOnlyCached(LockRecord record) {
     return LockRequestIdFlags.mayBeUnused(record, member.owner())
@@ -104,8 +105,9 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns the note that this node had in the lock record before it queued a probe. A probe is a
-   * request that only tests whether the lock is in use.
+   * Returns the note (the data attached for other lock owners) that this node had in the lock
+   * record before it queued a probe request. A probe is a request that only tests whether the lock
+   * is in use.
    */
   Bytes noteBefore() {
     return noteBefore;
@@ -125,8 +127,8 @@ final class LockCommitPlan {
   }
 
   /**
-   * Requests the watches that the locks will need after the commit. The watches are requested
-   * before the commit, so that no change is missed.
+   * Sets up the change notifications (watches) that the locks will need after the commit. The
+   * watches are requested before the commit, so that no change is missed.
    */
   void wantWatches() {
     changed.forEach((lock, record) -> {
@@ -182,8 +184,8 @@ final class LockCommitPlan {
   /**
    * Returns whether this commit succeeded although its response was lost. The outcome is determined
    * by reading the lock records again. Checking one record is enough, because the commit is atomic
-   * and this owner cannot have made a later commit. A commit that contains only checks changes no
-   * record and is therefore simply repeated.
+   * and this owner cannot have made a later commit. If the commit only checked versions and changed
+   * no record, this method returns false so that the commit is repeated.
    */
   boolean wasApplied() {
     if (lastWork.isEmpty()) {

@@ -14,9 +14,9 @@ import java.util.function.Function;
 import java.util.function.Predicate;
 
 /**
- * The DLM's granting rules, implemented as functions of a lock record. Every operation that makes a
- * grant possible also performs that grant, so no resulting record contains a request that could be
- * granted.
+ * The DLM's rules for granting locks, implemented as functions of a lock record. Each operation
+ * also grants all waiting requests that it has unblocked. A resulting record therefore never
+ * contains a request that is waiting needlessly.
  *
  * <p>Source: {@code _can_be_granted}, {@code conversion_deadlock_detect}, {@code
  * grant_pending_locks} and {@code __dlm_lvb_operations} in Linux's fs/dlm/lock.c. New requests for
@@ -31,7 +31,7 @@ final class LockGrantRules {
     BUSY,
     DEADLOCK,
     CANCELLED,
-    /** The request to be cancelled was no longer queued. */
+    /** The cancellation had no effect, because the request was no longer queued. */
     NOT_QUEUED,
     RELEASED
   }
@@ -95,15 +95,15 @@ final class LockGrantRules {
   }
 
   /**
-   * Returns whether converting a lock between the given modes writes the request's value block. The
-   * result follows the DLM's table of conversions.
+   * Returns whether a conversion between the given modes stores the value block that is supplied
+   * with the request. The result follows the DLM's table of conversions.
    */
   static boolean writes(LockMode held, LockMode granted) {
     return isWriting(held) && !(held == LockMode.PW && granted == LockMode.EX);
   }
 
   /**
-   * Returns whether unlocking from the given mode writes the value block supplied with the request.
+   * Returns whether an owner that holds the given mode may write the value block when it unlocks.
    */
   static boolean isWriting(LockMode held) {
     return held == LockMode.PW || held == LockMode.EX;

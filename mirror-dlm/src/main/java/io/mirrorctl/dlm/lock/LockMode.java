@@ -50,8 +50,8 @@ public enum LockMode {
   }
 
   /**
-   * Returns whether this mode is at least as restrictive as {@code other}. A mode is at least as
-   * restrictive if it conflicts with every mode that conflicts with {@code other}.
+   * Returns whether this mode is at least as restrictive as {@code other}. In other words, any mode
+   * that {@code other} blocks is also blocked by this mode.
    */
   public boolean includes(LockMode other) {
     return (compatible & ~other.compatible) == 0;

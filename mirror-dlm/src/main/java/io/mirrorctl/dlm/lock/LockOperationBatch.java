@@ -20,8 +20,8 @@ import java.util.concurrent.CompletableFuture;
  */
 final class LockOperationBatch {
   /**
-   * The maximum number of consecutive refusals that are retried immediately. Further retries wait
-   * for a random delay, so that the nodes do not retry in lockstep.
+   * The maximum number of times in a row that a rejected commit is retried immediately. Further
+   * retries wait for a random delay, so that the nodes do not retry in lockstep.
    */
   private static final int MAX_IMMEDIATE_RETRIES = 8;
 
@@ -53,7 +53,10 @@ final class LockOperationBatch {
   private LockOutcome whyCancelled = new LockOutcome.Cancelled();
   private Optional<LockOutcome> abandoned = Optional.empty();
 
-  /** The note that this node had in the lock record before its request was queued. */
+  /**
+   * This node's note (the data attached for other lock owners) as it was before the request was
+   * queued.
+   */
   private Bytes noteBefore = Bytes.EMPTY;
 
   private int next;
@@ -107,8 +110,8 @@ final class LockOperationBatch {
   }
 
   /**
-   * Withdraws a probe, which is a request that was queued only to learn whether the lock is in use.
-   * After the withdrawal, the batch ends with {@link LockOutcome.Busy}.
+   * Withdraws a request that was queued only to find out whether the lock is in use. The batch then
+   * ends with {@link LockOutcome.Busy}.
    */
   private void withdrawIfBusy(long asked) {
     if (queued
@@ -273,8 +276,8 @@ final class LockOperationBatch {
   }
 
   /**
-   * Records new grants. If a newly granted lock is already waiting for another mode, the lock keeps
-   * its watch.
+   * Records new grants. If one of the granted locks is already waiting for its next mode, this node
+   * keeps watching that lock's record.
    */
   private void granted(List<Grant> now) {
     int first = next;

@@ -16,8 +16,9 @@ public sealed interface LockOutcome {
   record Cancelled() implements LockOutcome {}
 
   /**
-   * The request was refused because it would deadlock. The request would have to queue behind
-   * another conversion, and this lock's current mode blocks that conversion. Nothing has changed.
+   * The request was refused because it would deadlock. It would have to wait for another
+   * conversion, which is itself waiting for this node to give up its current mode. Nothing has
+   * changed.
    */
   record Deadlock() implements LockOutcome {}
 

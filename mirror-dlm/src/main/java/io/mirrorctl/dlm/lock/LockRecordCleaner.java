@@ -21,20 +21,21 @@ import java.util.Set;
  * The background cleaner of lock records. If deletion was enabled ({@link Lockspace#removeUnused}),
  * the cleaner deletes records that carry no information. The cleaner also recreates a record if its
  * version is close to overflowing. Each record is cleaned by the member that used it last, after a
- * delay and in batches. The member in the first slot checks all records once, on behalf of members
- * that could not clean their own records.
+ * delay and in batches. Some members may have been unable to clean their records, so the member in
+ * the first slot checks all records once.
  *
- * <p>A recreated record's version starts again at 0. Because versions restart, each deletion also
- * changes the view and the base value for grant numbers ({@link GrantNumberBaseCodec}). Every lock
- * commit checks the version of the view. When the base value changes, all members learn that
- * records in their caches may have been deleted. The cleaner deletes records only if every member
- * supports deletions ({@link Standing#awareness}). A member without support for deletions may still
- * join later, and its grant numbers may then be lower than earlier ones.
+ * <p>When a record is deleted and created again, its version restarts at 0. Each deletion therefore
+ * also updates the lockspace's view, whose version every lock commit checks. A deletion also
+ * changes the base value from which grant numbers are computed ({@link GrantNumberBaseCodec}). A
+ * member that sees a new base value for grant numbers knows that its cached records may have been
+ * deleted. The cleaner deletes records only if every member supports deletions ({@link
+ * Standing#awareness}). A member that does not support deletions can still join later, and may then
+ * issue grant numbers that are lower than earlier ones.
  *
  * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the
- * original. Temporary tombstones would reduce the risk of mistaking a recreated record for the
- * original. A tombstone would not eliminate the risk, because a paused member may resume after the
- * tombstone has expired.
+ * original. Leaving a temporary tombstone for each deleted record would make it less likely that a
+ * recreated record is mistaken for the original. Tombstones would not be fully safe, however,
+ * because a paused member may resume after the tombstone has expired.
  */
 final class LockRecordCleaner {
   private static final int BATCH = 256;
@@ -49,8 +50,8 @@ final class LockRecordCleaner {
   private static final int MAX_NAMES = 10_000;
 
   /**
-   * How many grant numbers are reserved for local grants of cached locks. Local grants need their
-   * own numbers because they happen without a commit.
+   * How many grant numbers are set aside for locks that this node grants from its cache. A grant
+   * from the cache involves no commit to the store, so it cannot get its number there.
    */
   private static final long RESERVED_NUMBERS = 1L << 30;
 
@@ -62,9 +63,9 @@ final class LockRecordCleaner {
   private static final Duration PAUSE_PER_MEMBER = Duration.ofSeconds(1);
 
   /**
-   * The delay between two reservations of grant numbers, which is multiplied by the number of
-   * members. This delay is shorter than the delay between cleanups, because a program is waiting
-   * for the grant numbers.
+   * The delay between two reservations of grant numbers, per member. The actual delay is this value
+   * times the number of members. Reservations have a shorter delay than cleanups, because an
+   * application is waiting for the grant numbers.
    */
   private static final Duration RESERVATION_PAUSE_PER_MEMBER = Duration.ofMillis(100);
 
@@ -131,17 +132,17 @@ final class LockRecordCleaner {
   }
 
   /**
-   * Returns whether all members are known to support the base offset for grant numbers ({@link
-   * GrantNumberBaseCodec}). A member that supports the base offset adds it to each grant number.
+   * Returns whether all members are known to add the shared base offset to their grant numbers; see
+   * {@link GrantNumberBaseCodec}.
    */
   boolean allMembersUseNumbers() {
     return members().stream().allMatch(other -> aware.contains(other.incarnation()));
   }
 
   /**
-   * Reserves a range of grant numbers as soon as possible. The reservation gives each lock holder a
-   * range of numbers to use. A holder's range starts after its own last grant and ends before the
-   * next grant to another node.
+   * Reserves a range of grant numbers as soon as possible. A node uses the reserved numbers when it
+   * grants a cached lock locally, without a commit. The reserved numbers are higher than that of
+   * the holder's last grant, and lower than that of the next grant to another node.
    */
   void reserveNumbers() {
     if (!reservationRequested && last.isEmpty()) {

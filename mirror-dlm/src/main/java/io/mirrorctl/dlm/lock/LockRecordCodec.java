@@ -123,7 +123,10 @@ final class LockRecordCodec {
     }
   }
 
-  /** Checks invariant I8 whenever a record is read. */
+  /**
+   * Checks that all modes granted in a lock record are compatible with each other (invariant I8).
+   * The check runs whenever a record is read.
+   */
   private static void checkModes(List<Entry> entries) throws MalformedRecordException {
     for (int i = 0; i < entries.size(); i++) {
       for (int j = 0; j < i; j++) {

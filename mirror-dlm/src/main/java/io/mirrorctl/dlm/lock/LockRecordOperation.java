@@ -19,8 +19,8 @@ sealed interface LockRecordOperation {
   }
 
   /**
-   * Cancels the queued request. If the request is a lock conversion, the note that was attached to
-   * it stays in the owner's entry.
+   * Cancels the queued request. If a canceled conversion carried a note, the owner's entry keeps
+   * that note.
    */
   record Cancel() implements LockRecordOperation {}
 

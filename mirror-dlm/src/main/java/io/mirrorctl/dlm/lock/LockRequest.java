@@ -33,7 +33,9 @@ public record LockRequest(
         note.size());
   }
 
-  /** Creates a request that may overtake waiting conversions. */
+  /**
+   * Creates a request that may be granted ahead of earlier lock conversions that are still waiting.
+   */
   public LockRequest(LockMode mode, Optional<Bytes> value, Bytes note, boolean noQueue) {
     this(mode, value, note, noQueue, false);
   }
@@ -48,7 +50,7 @@ public record LockRequest(
     return new LockRequest(mode, Optional.of(written), note, noQueue, behind);
   }
 
-  /** Returns a copy that leaves a note for the other owners. */
+  /** Returns a copy of this request with a note attached that the lock's other owners can read. */
   public LockRequest noting(Bytes left) {
     return new LockRequest(mode, value, left, noQueue, behind);
   }

@@ -9,15 +9,15 @@ import io.mirrorctl.dlm.lock.LockRecord.State;
  */
 final class LockRequestIdFlags {
   /**
-   * The flag that allows a request's EX grant to stay cached ({@link LockCache}) after the owner
-   * releases the lock. To find out whether a cached lock is still in use, another owner must queue
-   * a request for it.
+   * The flag that lets an exclusive (EX) lock stay cached ({@link LockCache}) after its owner has
+   * released it. To find out whether a cached lock is still in use, another owner must queue a
+   * request for it.
    */
   private static final long MAY_BE_KEPT = 1L << 62;
 
   /**
-   * The flag for a request that does not wait. If the lock is in use, a request with this flag
-   * leaves the queue as soon as the requester learns of the conflict.
+   * The flag for a lock request that must not wait. If the lock is in use, the requesting node
+   * withdraws the request from the queue as soon as it notices the conflict.
    */
   private static final long DOES_NOT_WAIT = 1L << 61;
 
@@ -35,13 +35,19 @@ final class LockRequestIdFlags {
     return (request & DOES_NOT_WAIT) != 0;
   }
 
-  /** Returns whether the entry's EX lock may be merely cached rather than in use. */
+  /**
+   * Returns whether the entry holds an exclusive (EX) lock that its owner may only be caching,
+   * without using it.
+   */
   static boolean mayBeUnused(Entry entry) {
     return (entry.request() & MAY_BE_KEPT) != 0
         && entry.state().equals(new State.Granted(LockMode.EX));
   }
 
-  /** Returns whether another owner holds the lock in EX mode but may only be caching the lock. */
+  /**
+   * Returns whether another owner has an exclusive (EX) grant that it may merely have cached after
+   * releasing the lock.
+   */
   static boolean mayBeUnused(LockRecord record, LockOwner asking) {
     return record.entries().stream()
         .anyMatch(entry -> !entry.owner().equals(asking) && mayBeUnused(entry));

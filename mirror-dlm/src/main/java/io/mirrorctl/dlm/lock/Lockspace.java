@@ -71,8 +71,8 @@ public interface Lockspace {
   }
 
   /**
-   * Creates a lock that has no blocking callback. The lock watches its record in the store only
-   * when the lock is contended.
+   * Creates a lock whose holder is not notified when it blocks another request. The lock's record
+   * in the store is watched for changes only while the lock is contended.
    */
   Lock lock(String resource);
 
@@ -121,9 +121,9 @@ public interface Lockspace {
   }
 
   /**
-   * Changes a parameter like {@link #agree}, even if other nodes have joined. The existing members
-   * are not notified. The caller must ensure that the existing members are compatible with new
-   * members that use the new value.
+   * Changes a lockspace parameter like {@link #agree}, but does so even if other nodes have joined.
+   * The nodes that have already joined are not notified. The caller must ensure that those nodes
+   * can work with nodes that join later and use the new value.
    *
    * @return whether the change was made; false if this node is no longer a member
    */
@@ -139,18 +139,19 @@ public interface Lockspace {
   default void removeUnused() {}
 
   /**
-   * Allows this node to retain a lock that it repeatedly converts between EX and NL. This node
-   * converts a retained lock without a commit to the store. The retention ends when another node
-   * requests the lock or the lock becomes idle. To other nodes, a retained lock appears to be held
-   * in EX. The value block of a retained lock therefore becomes invalid if this node dies.
+   * Enables lock caching for locks that this node repeatedly converts between EX and NL. This node
+   * converts a cached lock locally, without a commit to the store. A lock stays cached until
+   * another node requests it or it becomes idle. To other nodes, a cached lock appears to be held
+   * in EX. If this node dies, the value block of a cached lock therefore becomes invalid.
    *
-   * <p>A lock is retained only if its value block is zero and it has no notes attached.
+   * <p>A lock is cached only if its value block is zero and it has no notes attached.
    */
   default void keepLocks() {}
 
   /**
-   * Notifies the lockspace that nodes may have left the cluster. Must be called when {@link
-   * Standing#view} or {@link Standing#end} has changed.
+   * Notifies the lockspace that nodes may have left the cluster. Call this method whenever the
+   * cluster's view ({@link Standing#view}) changes, and when this node's incarnation ends ({@link
+   * Standing#end}).
    */
   void nodesGone();
 

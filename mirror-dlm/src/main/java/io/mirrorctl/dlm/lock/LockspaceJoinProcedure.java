@@ -78,9 +78,9 @@ final class LockspaceJoinProcedure {
   }
 
   /**
-   * Returns the view that results from the join. A refusal of the join is final only after the
-   * store has confirmed that the cached view is current. With a stale view, this node could be
-   * refused because of a member that has already left.
+   * Returns the lockspace's view as it will be after this node has joined. Before the join is
+   * refused, the store must confirm that the cached view is current. An outdated view could list a
+   * member that has already left, and cause a needless refusal.
    */
   private Optional<LockspaceMembershipRecord> next(LockspaceMembershipRecord now) {
     if (now.slotOf(incarnation).isPresent()) {
@@ -103,9 +103,9 @@ final class LockspaceJoinProcedure {
   }
 
   /**
-   * Returns the slot to join, which is normally the lowest free slot. If every slot is waiting for
-   * a takeover, this node gets slot 0, because no member is left to take over. A node that joins a
-   * slot before its takeover inherits the unfinished work of the previous member.
+   * Returns the slot to join, which is normally the lowest free slot. If all slots are waiting for
+   * a takeover, no member is left to perform it, so this node takes slot 0. A node that takes a
+   * dead node's slot before the takeover inherits that node's unfinished work.
    */
   private static OptionalInt chooseSlot(LockspaceMembershipRecord now) {
     OptionalInt free = now.lowestFree();

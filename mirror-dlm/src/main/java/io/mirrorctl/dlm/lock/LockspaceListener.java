@@ -2,19 +2,19 @@ package io.mirrorctl.dlm.lock;
 
 /**
  * A listener that is notified when members join or leave a lockspace. All members receive the same
- * events in the same order. A member's events start with the generation in which that member
- * joined. Between {@link #prep} and {@link #done}, no grants or blocking callbacks are delivered,
- * and new requests wait.
+ * events in the same order. The first events that a member receives are those of the membership
+ * change (generation) that added it. From the call of {@link #prep} until the call of {@link
+ * #done}, no grants or blocking callbacks are delivered, and new requests wait.
  *
  * <p>The order of events follows the DLM's {@code dlm_lockspace_ops}.
  */
 public interface LockspaceListener {
   /**
    * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is
-   * called. If the slots of dead members are not reserved, a joining node may reuse one when no
-   * other slot is free. The joining node picks the slot that has waited longest for a takeover.
-   * This method is called once, during the join. The default implementation returns true if {@link
-   * #slot} is overridden.
+   * called. If the result is false, a joining node may reuse a dead member's slot when no other
+   * slot is free. Among the slots of dead members, the joining node picks the one that has waited
+   * longest for a takeover. This method is called once, during the join. The default implementation
+   * returns true if {@link #slot} is overridden.
    */
   default boolean takesOver() {
     try {

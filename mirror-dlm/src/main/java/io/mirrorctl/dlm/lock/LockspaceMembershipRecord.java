@@ -31,8 +31,8 @@ record LockspaceMembershipRecord(
     List<Event> log) {
 
   /**
-   * The number of generations that the event log covers. A member halts if it falls further behind,
-   * because it can no longer report the missed events to its listener.
+   * The number of view generations for which slot events are kept. A member halts if it misses more
+   * generations than this, because it can no longer report the missed events to its listener.
    */
   static final int LOG_GENERATIONS = 64;
 
@@ -79,8 +79,8 @@ record LockspaceMembershipRecord(
 
   /**
    * Returns a copy of this view with the settings of a joining node. Call this method only when the
-   * lockspace has no members. A slot that needs a takeover still needs it afterwards, unless the
-   * new slot count eliminates the slot.
+   * lockspace has no members. Slots that are waiting for a takeover keep that state, unless the new
+   * settings have too few slots to include them.
    */
   LockspaceMembershipRecord withSettings(LockspaceSettings settings) {
     List<SlotState> next = new ArrayList<>(first(settings).slots());
@@ -196,7 +196,7 @@ record LockspaceMembershipRecord(
     return new LockspaceMembershipRecord(generation, slots, dead, parameters, log);
   }
 
-  /** Returns the next view, in which the purge of the dead members' locks is complete. */
+  /** Returns the view that follows once the locks of the dead members have been purged. */
   LockspaceMembershipRecord recovered() {
     List<SlotState> next = new ArrayList<>(slots);
     List<Event> events = new ArrayList<>();

@@ -19,8 +19,8 @@ final class LockspaceViewTracker {
   private boolean delivering;
 
   /**
-   * The version of the lockspace view at the time when the base for grant numbers was cached. Grant
-   * numbers are computed from a base value, which changes only when the view changes.
+   * The version that the lockspace view had when this node cached the base of the grant numbers.
+   * Grant numbers are computed from a base value, which changes only when the view changes.
    */
   private long numbersOf = UNKNOWN;
 
@@ -51,16 +51,17 @@ final class LockspaceViewTracker {
   }
 
   /**
-   * Returns the grant number base. A grant number is this base plus the version of the lock record.
+   * Returns the base from which lock grants are numbered. The number of a grant is this base plus
+   * the version of the lock record.
    */
   CachedStoreEntry<Long> numbers() {
     return numbers;
   }
 
   /**
-   * Returns whether the lockspace's state is settled. The state is settled when two conditions
-   * hold. First, this node knows the view and the base from which grant numbers are computed.
-   * Second, no member's locks are being purged.
+   * Returns whether the lockspace's state is settled: this node is up to date, and no recovery is
+   * in progress. Being up to date means knowing the current view and the base offset for grant
+   * numbers. A recovery is in progress while the locks of a member are being purged.
    */
   boolean isSettled() {
     return view.isFresh() && numbersOf == view.version() && !delivering && !now().isRecovering();
@@ -75,7 +76,10 @@ final class LockspaceViewTracker {
     recovery.stop();
   }
 
-  /** Starts notifying the listener of the events after the given generation. */
+  /**
+   * Starts delivering events to the listener, beginning after the given generation of the lockspace
+   * view.
+   */
   void deliverAfter(long generation) {
     delivered = generation;
     prepared = generation;
@@ -100,7 +104,8 @@ final class LockspaceViewTracker {
   }
 
   /**
-   * Records that this node's commit has deleted records and written the given grant number base.
+   * Updates the cached state after this node has deleted lock records. The same commit stored
+   * {@code next} as the new base value from which grant numbers are computed.
    */
   void removed(long next) {
     numbers.wrote(next);

@@ -39,8 +39,8 @@ final class LockspaceViewUpdate {
   }
 
   /**
-   * Adds a reset of the given resources' value blocks to this update. The value blocks become zero
-   * and valid in the same commit as the view change.
+   * Makes this update also reset the value blocks of the given resources. The commit that changes
+   * the view also fills these value blocks with zeroes and marks them as valid.
    */
   LockspaceViewUpdate zeroing(Set<String> resources) {
     for (String resource : resources) {

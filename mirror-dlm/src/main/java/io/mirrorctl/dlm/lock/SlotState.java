@@ -14,10 +14,10 @@ public sealed interface SlotState {
   /**
    * The slot of a member that either died or left with unfinished work. The slot is normally not
    * reassigned until {@link Lockspace#takenOver} is called. If all slots are waiting for a
-   * takeover, no member is left to perform one. When all slots are waiting, the next node to join
-   * gets slot 0 and inherits that slot's unfinished work. In some lockspaces, members do not
-   * perform takeovers ({@link LockspaceListener#takesOver}). A lockspace without takeovers
-   * reassigns a waiting slot whenever no slot is free.
+   * takeover, no member is left to perform one. When all slots need a takeover, the next node to
+   * join gets slot 0 and inherits that slot's unfinished work. In some lockspaces, members do not
+   * perform takeovers ({@link LockspaceListener#takesOver}). If a lockspace does not use takeovers,
+   * a joining node reuses a departed member's slot when no other slot is free.
    *
    * @param generation the generation in which the member died or left
    */

@@ -33,15 +33,15 @@ public interface Standing {
   Set<Long> view();
 
   /**
-   * Returns the next unassigned incarnation number, as of the cluster view that {@link #view}
-   * returns. An incarnation at or above this number is not a former member; it joined after the
-   * view was created.
+   * Returns the incarnation number that the next node to join will get, according to {@link #view}.
+   * An incarnation with this number or a higher one is missing from the view because it joined
+   * later, not because it has left.
    */
   long nextIncarnation();
 
   /**
-   * Returns whether the given incarnation is a former member that can no longer do any harm. Once
-   * true, the result stays true.
+   * Returns whether the given node incarnation has left the cluster and can no longer affect it.
+   * Once true, the result stays true.
    */
   default boolean isGone(long incarnation) {
     return incarnation < nextIncarnation() && !view().contains(incarnation);
@@ -56,9 +56,10 @@ public interface Standing {
   }
 
   /**
-   * Returns the path of a capability entry in the store. The entry shows that the given incarnation
-   * supports the deletion and recreation of lock records. The entry exists only as long as the
-   * incarnation's session does. Returns empty if the path cannot be determined.
+   * Returns the path of the store entry in which a node's incarnation advertises its capabilities.
+   * If the entry exists, that incarnation can cope with lock records being deleted and recreated.
+   * The entry disappears when the incarnation's session ends. Returns empty if the path cannot be
+   * determined.
    */
   default Optional<String> awareness(int node, long incarnation) {
     return Optional.empty();
@@ -73,17 +74,17 @@ public interface Standing {
   }
 
   /**
-   * Reports that {@link #check} has failed, which means that this incarnation has ended and the
-   * node halts.
+   * Reports that {@link #check} has found that this node is no longer a member of the cluster. The
+   * node's incarnation has therefore ended, and the node halts.
    *
    * @param found a description of the evidence, for the message
    */
   void membershipRevoked(String found);
 
   /**
-   * Reports that this node has dropped out of a lockspace although its incarnation has not ended.
-   * This call halts the node, because the node's locks in that lockspace cannot be purged until its
-   * incarnation ends.
+   * Reports that this node has dropped out of a lockspace although its incarnation (its current
+   * period of cluster membership) has not ended. This call halts the node, because its locks in
+   * that lockspace cannot be purged until the incarnation ends.
    */
   default void lockspaceFailed(String why) {}
 }

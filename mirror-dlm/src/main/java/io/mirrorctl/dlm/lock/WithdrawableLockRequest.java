@@ -70,8 +70,8 @@ final class WithdrawableLockRequest<T> {
   }
 
   /**
-   * Returns whether the step releases or downgrades a lock. A release or downgrade is never
-   * cancelled, because the lock would then stay held.
+   * Returns whether the step releases or downgrades a lock. These steps are never cancelled,
+   * because cancelling one would leave the lock held.
    */
   private boolean isRelease(Step step) {
     LockMode held = before.get(step.lock());

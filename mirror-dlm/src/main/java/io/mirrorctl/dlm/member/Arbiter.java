@@ -46,8 +46,8 @@ public interface Arbiter {
 
   /**
    * Returns an arbiter that approves every node, so that the first node to answer wins. This policy
-   * is safe because the ZooKeeper servers can form only one majority, and every node with a live
-   * session can reach it.
+   * is safe because only one group of ZooKeeper servers can have a majority. Every node that still
+   * has a session is connected to that same group.
    */
   static Arbiter zooKeeperMajority() {
     return new Arbiter() {

@@ -51,8 +51,8 @@ final class ClusterJoinProcedure {
     record Wait(String what) implements Step {}
 
     /**
-     * The attempt only updated the view. The updated view records which nodes this node has
-     * confirmed to be unable to write.
+     * The attempt did not join the cluster, but did update the cluster view. The update flags the
+     * nodes that this node knows to be fenced.
      */
     record Marked() implements Step {}
 
@@ -243,9 +243,9 @@ final class ClusterJoinProcedure {
   }
 
   /**
-   * Returns a callback that passes the response to {@code next} unless the join has finished. If
-   * the outcome of the request is uncertain, the callback reads the cluster's settings again. Any
-   * other failure ends the join.
+   * Returns a callback for a request that is sent during the join. The callback passes the response
+   * to {@code next}, unless the join has already finished. If it is unknown whether the request
+   * took effect, the callback reads the cluster's settings again. Any other failure ends the join.
    */
   private <T> BiConsumer<T, Throwable> unlessFinished(Consumer<T> next) {
     return (answer, failure) -> {

@@ -110,8 +110,8 @@ record ClusterView(
   }
 
   /**
-   * Returns whether the arbitration winner was carried over from the previous regroup. A regroup
-   * that already has a winner does not consult the arbiter again.
+   * Returns whether the arbitration was already won in the previous regroup (the agreement on a new
+   * view). The arbiter is not consulted again while that winner is carried over.
    */
   boolean isWonBefore() {
     return arbitrationWinner()
@@ -143,7 +143,8 @@ record ClusterView(
   }
 
   /**
-   * Returns a copy that records whether the arbiters are consulted and which node, if any, has won.
+   * Returns a copy of this view with a new arbitration state. The state consists of whether the
+   * arbiter commands are consulted, and the winning node, if there is one.
    */
   ClusterView arbitrated(boolean asked, Optional<Incarnation> who) {
     return changed(draft -> draft.arbitrate = asked).wonBy(who);

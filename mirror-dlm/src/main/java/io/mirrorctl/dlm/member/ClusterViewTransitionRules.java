@@ -42,9 +42,10 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Postpones the regroup: the HOLD stage ends, but no new view is installed. I/O continues under
-   * the previous view until the regroup is restarted. A regroup cannot be postponed once it has
-   * advanced past the HOLD stage; see {@link ClusterView#reached}.
+   * Postpones the regroup (the agreement on a new cluster view). The pause of I/O in the HOLD stage
+   * ends, but no new view is installed. I/O continues under the previous view until the regroup is
+   * restarted. A regroup cannot be postponed once it has advanced past the HOLD stage; see {@link
+   * ClusterView#reached}.
    */
   static ClusterView postpone(ClusterView now, Set<Incarnation> quiet, String cause) {
     return restart(now, Set.of(), quiet, cause).at(Stage.PUT_OFF);
@@ -103,8 +104,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns the winner of the previous arbitration, if that decision still applies. The decision
-   * applies only if every newly missing node was a loser in that arbitration.
+   * Returns the node that the arbiter chose last time, if that decision still applies. The decision
+   * can be reused only if the arbiter has already ruled against every node that has just gone
+   * missing.
    */
   private static Optional<Incarnation> wonBefore(ClusterView now, ClusterView next) {
     Set<Incarnation> missing = new HashSet<>(next.dead());
@@ -144,8 +146,8 @@ final class ClusterViewTransitionRules {
   /**
    * Returns a copy of the view that records whether the arbiters must be consulted.
    *
-   * @param before the previous view. The previous view's arbitration winner also wins in the new
-   *     view, if it has already defeated all nodes that are now missing
+   * @param before the previous view. If all nodes that are now missing lost the arbitration in that
+   *     view, its winner remains the winner
    */
   private static ClusterView arbitrated(ClusterView view, ClusterView before) {
     Set<Incarnation> up = new HashSet<>(view.ids(m -> m.state() == MembershipViewEntry.State.UP));
@@ -232,8 +234,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Records a member's report that it cannot reach another member. The arbiters are not consulted
-   * again if the opposite report exists and they have already been consulted.
+   * Records a member's report that it cannot reach another member. If the other member has already
+   * made the opposite report in this regroup and the arbiters have been consulted, they are not
+   * consulted again.
    */
   static ClusterView accused(ClusterView now, Incarnation by, Incarnation of) {
     Accusation accusation = new Accusation(by, of);
@@ -299,10 +302,10 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns whether an unreachable member has paused its I/O permanently. The member can no longer
-   * renew its lease. The result is true if the member has confirmed its pause and has received no
-   * later instruction to resume. During the SETTLE stage, even a paused member performs writes,
-   * which count as I/O.
+   * Returns whether an unreachable cluster member, which can no longer renew its lease, has paused
+   * its I/O for good. The result is true if the member has confirmed its pause and has not been
+   * told to resume since. In the SETTLE stage, even paused members write, so a member counts as
+   * paused only once it has finished that stage.
    */
   static boolean isQuiet(ClusterView view, MembershipViewEntry member) {
     return switch (view.stage()) {
@@ -314,8 +317,9 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns whether the regroup has reached the NEW_VIEW stage but not the SETTLE stage. Between
-   * these stages, every member has paused its I/O or never started any.
+   * Returns whether the current membership change (regroup) is past its NEW_VIEW stage but has not
+   * reached SETTLE. During that interval, no member of the cluster performs I/O: each has either
+   * paused or not yet started.
    */
   private static boolean reachedNewView(ClusterView view) {
     return view.reached().covers(Stage.NEW_VIEW) && !view.reached().covers(Stage.SETTLE);

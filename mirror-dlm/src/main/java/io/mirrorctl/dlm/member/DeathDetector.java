@@ -38,14 +38,14 @@ final class DeathDetector {
   private static final int CLOCK_DRIFT_DIVISOR = 100;
 
   /**
-   * The delay before a member is fenced after an outage that affected several nodes. During the
-   * delay, the member can return and confirm that its earlier incarnation can no longer write.
-   * Nodes without a fence agent skip the delay. Without an agent, fencing happens at the disk
-   * servers and blocks only the member's earlier incarnation.
+   * The delay before a member is fenced after an outage that affected several nodes. The delay
+   * gives the member time to come back and confirm that its earlier incarnation can no longer
+   * write. Nodes without a fence agent skip the delay. Without a fence agent, the disk servers do
+   * the fencing, and they block only the member's earlier incarnation.
    *
-   * <p>Nodes that run the first release ignore the delay. First-release nodes also never confirm
-   * that their earlier incarnations have stopped writing. However, first-release nodes accept
-   * confirmations from other nodes.
+   * <p>Nodes that run the first release of mirrorctl ignore the delay. A node of the first release
+   * also never confirms that its earlier incarnation has stopped writing. However, first-release
+   * nodes do trust other nodes that confirm that an incarnation has stopped writing.
    */
   static final Duration OUTAGE_GRACE_PERIOD = Duration.ofSeconds(20);
 
@@ -59,14 +59,14 @@ final class DeathDetector {
 
     /**
      * The member was lost in an outage, and fencing is delayed for {@link #OUTAGE_GRACE_PERIOD}.
-     * During the delay, the member can return and confirm that its earlier incarnation can no
-     * longer write.
+     * The delay gives the lost node time to rejoin and confirm that none of its old writes can
+     * still reach the disks.
      */
     GRACE_PERIOD,
 
     /**
-     * The member is an earlier incarnation of this node and still has requests in flight. The fence
-     * agent is never called in this state.
+     * The member to be fenced is this node's own earlier incarnation, which still has disk requests
+     * in flight. The fence agent is never called in this state.
      */
     WRITES_IN_FLIGHT,
 
@@ -79,17 +79,20 @@ final class DeathDetector {
     /** The agent has confirmed that the member can no longer write. */
     FENCED;
 
-    /** Returns whether this node has yet to decide whether to call the fence agent. */
+    /** Returns whether the decision to call the fence agent is still open. */
     boolean isUndecided() {
       return this == NOT_ASKED || this == GRACE_PERIOD;
     }
   }
 
   /**
-   * What this process knows first-hand about whether a cluster member's disk requests have ended.
+   * Whether a cluster member that ran earlier in this same process still has disk requests in
+   * flight.
    */
   private enum LocalIo {
-    /** The member is not known to be an earlier incarnation in this process. */
+    /**
+     * As far as this process knows, the cluster member is not one of its own earlier incarnations.
+     */
     UNKNOWN,
 
     /** The member is an earlier incarnation whose last requests may still reach a disk. */
@@ -100,8 +103,9 @@ final class DeathDetector {
   }
 
   /**
-   * The evidence that one member can no longer write. Either {@link FenceState#FENCED} or {@link
-   * LocalIo#ENDED} is sufficient, and the two states advance independently.
+   * The evidence that one member can no longer write. A member can no longer write once it is
+   * {@link FenceState#FENCED} or its I/O is {@link LocalIo#ENDED}. The fencing state and the I/O
+   * state change independently of each other.
    */
   private static final class Evidence {
     FenceState fence = FenceState.NOT_ASKED;
@@ -192,20 +196,21 @@ final class DeathDetector {
 
   /**
    * Returns the next view, given the members that are unreachable or have left. Members that are
-   * declared dead are removed. If all remaining unreachable members had already paused their I/O,
-   * the regroup continues without them. If any unreachable member had not paused its I/O, the
-   * regroup is postponed. Fenced members that have to remain in the view are flagged by {@link
-   * #marked}. Returns the same view if there is nothing to do.
+   * declared dead are removed. The regroup continues without the remaining unreachable members if
+   * all of them have already paused their I/O. If an unreachable member may still be doing I/O, the
+   * regroup is postponed. If a fenced member has to remain in the view, {@link #marked} flags it as
+   * fenced. Returns the same view if there is nothing to do.
    */
   ClusterView nextView(ClusterView now) {
     return marked(nextView(now, advanceAndGetDead(now)));
   }
 
   /**
-   * Returns a view that flags members as fenced if they can no longer write. A member is flagged
-   * when this node's fence agent has confirmed the fence. This node needs no fence agent to know
-   * that its own earlier incarnations have stopped writing. The other nodes, which may have no
-   * fence agent, do not have to fence a flagged member again.
+   * Returns a copy of the view in which the members that can no longer write are flagged as fenced.
+   * A member is flagged when this node's fence agent has confirmed the fence. This node's own
+   * earlier incarnations are flagged without a fence agent, because the node knows that they have
+   * stopped writing. The flag saves the other nodes, which may have no fence agent, from fencing
+   * the same member again.
    */
   ClusterView marked(ClusterView now) {
     ClusterView next = now;
@@ -260,9 +265,9 @@ final class DeathDetector {
   }
 
   /**
-   * Records that an earlier incarnation can no longer write. This method is not called until the
-   * safety margin for in-flight I/O has passed. The margin is needed because a disk may still
-   * execute a request that failed on a broken path.
+   * Records that an earlier incarnation can no longer write. This method is called only after a
+   * safety delay that lets the incarnation's I/O drain. The delay is needed because a disk may
+   * still execute a request that was reported as failed when its path broke.
    */
   private void markEnded(Incarnation id) {
     if (localIo(id) != LocalIo.UNKNOWN) {
@@ -430,9 +435,10 @@ final class DeathDetector {
   }
 
   /**
-   * Rereads the cluster view, and then calls the fence agent if the member still needs fencing.
-   * Fencing is unnecessary if another node has already confirmed that the member cannot write. The
-   * view must be reread because this node may have been paused and missed a confirmation.
+   * Rereads the view (the agreed list of the cluster's nodes), and then calls the fence agent if
+   * the member still needs fencing. Fencing is unnecessary if another node has already confirmed
+   * that the member cannot write. The view is reread because this node may have been paused while
+   * another node confirmed the fencing.
    */
   private void requestFenceUnlessVouched(Incarnation id) {
     loop.when(

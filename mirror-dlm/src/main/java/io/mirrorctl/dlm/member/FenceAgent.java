@@ -31,8 +31,8 @@ public interface FenceAgent {
   CompletionStage<Answer> fence(Incarnation victim);
 
   /**
-   * Returns whether this agent is only a placeholder. If the cluster requires fencing, a
-   * placeholder's answer is ignored.
+   * Returns whether this object is only a placeholder for a node that has no fence agent. If the
+   * cluster requires fencing, a success reported by the placeholder does not count.
    */
   default boolean isNone() {
     return false;

@@ -10,12 +10,13 @@ import java.util.function.Consumer;
 /**
  * This node's copy of the cluster-wide setting that determines whether fencing is required. If
  * fencing is required, a node is declared dead only after a fence agent or an operator confirms
- * that it can no longer write. Every change of the setting also changes the view, so a node can
- * commit a view change only if it knows the latest setting.
+ * that it can no longer write. Changing the setting also rewrites the cluster's membership record
+ * (the view). A node with an outdated setting therefore also has an outdated view, and cannot
+ * commit a membership change.
  *
  * <p>Nodes that run the first release of mirrorctl ignore the fencing setting. A first-release node
- * waits for fencing only if it has a fence agent of its own. The {@code mirrorctl nodes} command
- * and the log both list all first-release nodes.
+ * waits for fencing only if it has a fence agent of its own. These nodes are listed in the log and
+ * in the output of {@code mirrorctl nodes}.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -43,7 +44,7 @@ final class FencingPolicy {
     this.onBroken = onBroken;
   }
 
-  /** Reads the entry again because it has changed or may have changed. */
+  /** Rereads the cluster's fencing setting from the store, because it may have changed. */
   void refresh() {
     stale = true;
     if (!reading) {

@@ -9,8 +9,8 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
- * A request to change whether the cluster requires fencing. The change starts a regroup, so that no
- * node failure is handled under two different settings.
+ * A request to change whether the cluster requires fencing. The change makes the nodes agree on a
+ * new view (a regroup), so that all of them apply the same setting to any node failure.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -70,8 +70,8 @@ record FencingPolicyChange(MembershipStateMachine member, boolean required) {
   }
 
   /**
-   * Refuses the policy change if any node has, or may have, a fence agent. The refusal is returned
-   * as the result. Fencing stays required as long as any member has a fence agent.
+   * Returns a refusal of the policy change if any node has, or may have, a fence agent. Fencing
+   * stays required as long as any member has a fence agent.
    */
   private Optional<ServiceResult> agents(ClusterView now) {
     PeerLivenessTracker peers = member.link().peers();

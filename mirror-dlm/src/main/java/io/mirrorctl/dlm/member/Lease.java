@@ -9,15 +9,15 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * This node's time-limited permission to perform I/O (docs/protocols/membership.md, The lease). The
- * lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. The age of the
- * lease is measured on both the monotonic clock and the wall clock, and the earlier expiry applies.
- * A process that was suspended therefore finds its lease expired before it does anything else. If
- * the wall clock is set back past the last renewal, the age of the lease is unknown. A lease of
- * unknown age is invalid until the next renewal.
+ * lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. The lease
+ * expires as soon as either the monotonic clock or the wall clock shows that this time has passed.
+ * A process that resumes after a long suspension therefore sees immediately that its lease has
+ * expired. If the wall clock is set back to before the last renewal, the age of the lease is
+ * unknown. A lease of unknown age is invalid until the next renewal.
  *
  * <p>Threading: one thread renews the lease, and any thread may check it without locking. The lease
  * gives no protection if the process pauses between checking the lease and making the system call.
- * The lease also gives no protection if both of the machine's clocks were stopped.
+ * The lease also gives no protection if the monotonic clock and the wall clock were both stopped.
  */
 public final class Lease {
   private final Ticker ticker;
@@ -40,10 +40,9 @@ public final class Lease {
   }
 
   /**
-   * Returns the time until the lease expires unless it is renewed, or zero if it has expired. No
-   * other node acquires this node's locks before the lease expires. Before starting an operation
-   * that relies on a lock, a caller should therefore check that the remaining time exceeds the
-   * duration of the operation.
+   * Returns the time left on the lease, or zero if it has expired. No other node acquires this
+   * node's locks before the lease expires. A caller that relies on a lock should therefore start an
+   * operation only if it will finish within the remaining time.
    */
   public Duration remaining() {
     DualClockTimestamp sent = renewed;
@@ -59,7 +58,7 @@ public final class Lease {
     return length;
   }
 
-  /** Returns the current time of both clocks. */
+  /** Returns the current time on both the monotonic clock and the wall clock. */
   DualClockTimestamp now() {
     return DualClockTimestamp.now(ticker, wallClock);
   }

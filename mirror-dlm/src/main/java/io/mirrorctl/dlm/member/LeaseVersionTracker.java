@@ -13,10 +13,11 @@ import java.util.Set;
  * A tracker that records the version of each member's lease entry and when that version was first
  * seen.
  *
- * <p>A node that reconnects to ZooKeeper may have missed lease renewals. Without this class, a
- * reconnected node would have to wait a full lease period again before a takeover. Reconnecting is
- * common after a host dies, because the dead host often ran the node's ZooKeeper server. If a lease
- * entry's version is unchanged, no renewal was missed.
+ * <p>While a node is disconnected from ZooKeeper, it cannot see other members renew their leases.
+ * Without this class, a node that reconnects would have to wait another full lease period before it
+ * could take over from a dead member. Reconnecting is common after a host dies, because the node
+ * was often connected to the ZooKeeper server on that host. If a lease entry has the same version
+ * after the reconnection, the member has not renewed its lease in the meantime.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -30,8 +31,8 @@ final class LeaseVersionTracker {
   private final Map<Incarnation, Sighting> sightings = new HashMap<>();
 
   /**
-   * The members whose lease entry has been read since the last reconnection. No renewal of these
-   * members has been missed.
+   * The members whose lease entry has been read since the last reconnection. This node has seen
+   * every lease renewal of these members.
    */
   private final Set<Incarnation> current = new HashSet<>();
 
@@ -72,8 +73,8 @@ final class LeaseVersionTracker {
   }
 
   /**
-   * Records that a member has renewed its lease. The store always reports a renewal before a read
-   * can return the renewed entry.
+   * Records that a member has renewed its lease. The store always delivers the notification of a
+   * renewal before any read returns the renewed entry.
    */
   void renewed(Incarnation id) {
     sightings.computeIfPresent(
@@ -91,8 +92,8 @@ final class LeaseVersionTracker {
   }
 
   /**
-   * Returns the time during which the member has certainly not renewed its lease. Returns zero if a
-   * renewal may have been missed.
+   * Returns for how long the member is known not to have renewed its lease. Returns zero if this
+   * node may have missed a renewal.
    */
   Duration unchangedFor(Incarnation id) {
     Sighting last = sightings.get(id);

@@ -51,7 +51,7 @@ public record MemberPorts(
     return new MemberPorts(loop, env, connector, listener, arbiter, other, past);
   }
 
-  /** Returns a copy with the given earlier incarnations. */
+  /** Returns a copy that uses the given tracker for the I/O of earlier incarnations. */
   public MemberPorts after(PastIncarnationIoTracker other) {
     return new MemberPorts(loop, env, connector, listener, arbiter, fence, other);
   }

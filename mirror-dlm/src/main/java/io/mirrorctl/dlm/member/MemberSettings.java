@@ -51,8 +51,8 @@ public record MemberSettings(
   static final int MAX_NODES = 1024;
 
   /**
-   * The time allowed for the tasks that end a membership. The time for outstanding I/O is not
-   * included.
+   * The time allowed for cleanup when a node's cluster membership ends. The wait for outstanding
+   * I/O is in addition to this time.
    */
   private static final Duration SHUTDOWN_ALLOWANCE = Duration.ofSeconds(8);
 

@@ -7,15 +7,15 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * One node's membership in a cluster, for a single incarnation. A membership joins only once. After
- * a membership has left or halted, the node needs a new membership with a new session.
+ * One node's membership in a cluster, for a single incarnation. Each instance can join only once.
+ * To rejoin after leaving or halting, the node needs a new instance with a new session.
  *
- * <p>Threading: all methods may be called from any thread. The membership runs all work and
- * completes all futures on the event loop with which it was created. Callbacks on the returned
- * futures must therefore not block.
+ * <p>Threading: all methods may be called from any thread. All work runs, and all futures complete,
+ * on the event loop that was supplied at creation. Callbacks on the returned futures must therefore
+ * not block.
  *
- * <p>An operation that changes the cluster takes into account every cluster event from before the
- * call, even if this node has not been notified of the event yet.
+ * <p>An operation that changes the cluster always acts on current state. The operation sees every
+ * cluster event that preceded the call, even if this node has not been notified of the event yet.
  *
  * <p>Outcomes are returned as values ({@link ServiceResult}, {@link JoinResult}, {@link
  * QuorumResult}); no future completes exceptionally. If the ZooKeeper servers are not responding,
@@ -26,9 +26,15 @@ public interface Membership extends AutoCloseable {
 
   /** Specifies whether an operation may wait for the end of a regroup. */
   enum Wait {
-    /** The result reflects the state after the current regroup, if there is one, has finished. */
+    /**
+     * The result is delayed until any membership change (regroup) in progress has finished, and
+     * reflects the state after it.
+     */
     FOR_REGROUP,
-    /** The result reflects the current state. */
+    /**
+     * The operation does not wait for a membership change (regroup) to finish, so its result
+     * reflects the current state.
+     */
     NO
   }
 
@@ -68,8 +74,8 @@ public interface Membership extends AutoCloseable {
 
   /**
    * Prepares for a shutdown of the host. This method works like {@link #leave}, except that the
-   * node remains visible in the view until its session ends. The node stops taking part in
-   * regroups, so other nodes no longer wait for it.
+   * node stays in the list of cluster members (the view) until its session ends. The node stops
+   * taking part in membership changes (regroups), so other nodes no longer wait for it.
    */
   CompletableFuture<ServiceResult> shutdown();
 
@@ -157,18 +163,19 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<QuorumResult> arbitrationWinner(Wait wait);
 
   /**
-   * Makes a node the quorum owner, which wins an arbitration in case of a tie. If there is no
-   * owner, any member can assign ownership to itself or to another active member. Once there is an
-   * owner, only the owner can transfer ownership. If a regroup runs an arbitration while this
-   * request is pending, only the winner of that arbitration can become the owner. In that case, a
-   * request for any other node is rejected, and the result names the winner.
+   * Makes a node the quorum owner, which is the node that wins an arbitration in case of a tie. If
+   * there is no owner, any member can assign ownership to itself or to another active member. Once
+   * there is an owner, only the owner can transfer ownership. If an arbitration takes place while
+   * this request is pending, only its winner can become the owner. A request that names a node
+   * other than the arbitration winner is then rejected, and the result names the winner.
    */
   CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait);
 
   /**
-   * Releases ownership of the quorum. The quorum has no owner until a member claims it. If this
-   * node is not the owner, the request is rejected and the result names the owner. The request is
-   * also rejected during a regroup that has not chosen an arbitration winner yet.
+   * Releases ownership of the quorum. Afterwards, the quorum has no owner until a member claims it.
+   * If this node is not the owner, the request is rejected and the result names the owner. The
+   * request is also rejected while the nodes are renegotiating their membership (a regroup) and
+   * arbitration has not chosen a winner yet.
    */
   CompletableFuture<QuorumResult> giveUpQuorum(Wait wait);
 
@@ -199,8 +206,8 @@ public interface Membership extends AutoCloseable {
 
   /**
    * Ends the session without leaving the cluster, so the other nodes treat this node as dead. This
-   * method has no effect after a leave. After a halt, the method has no effect if all I/O has
-   * completed or completes soon.
+   * method has no effect if the node has already left the cluster. A halted node first gets a short
+   * time to finish its I/O, and is treated as dead only if that I/O hangs.
    */
   @Override
   void close();

@@ -12,8 +12,8 @@ import java.util.function.Function;
 
 /**
  * The component that performs this node's work in each stage of a regroup (a membership change),
- * one stage at a time. The component reports each change in a view once and in the view's order,
- * even if the regroup restarts.
+ * one stage at a time. The listener is notified of each join and departure exactly once and in
+ * order, even if the regroup restarts.
  *
  * <p>Threading: confined to the event loop.
  */

@@ -67,8 +67,8 @@ public interface MembershipListener {
   }
 
   /**
-   * Performs the second phase of message cleanup: ends all operations that are waiting for the dead
-   * nodes. Called after every member has completed the first phase.
+   * Ends all operations that are waiting for the dead nodes. This is the second phase of the
+   * message cleanup after a node's death. Called after every member has completed the first phase.
    */
   default CompletionStage<Void> cleanUpSecond(Set<Incarnation> dead, long epoch) {
     return CompletableFuture.completedFuture(null);
@@ -76,23 +76,24 @@ public interface MembershipListener {
 
   /**
    * Lets the members agree on the operations that the dead nodes left unfinished. I/O is still
-   * paused, but this callback may write to shared disks. The callback therefore runs only after all
-   * other nodes have stopped writing under earlier membership views. If another node could still
-   * write, two superblocks with the same event count could differ.
+   * paused, but this callback may write to shared disks. The callback therefore runs only after
+   * every other node has stopped the writes that belong to an earlier membership view. If two nodes
+   * could write concurrently, they might write different superblocks with the same event count.
    */
   default CompletionStage<Void> settle(ClusterInfo cluster) {
     return CompletableFuture.completedFuture(null);
   }
 
   /**
-   * Called when the regroup has restarted with the given epoch. This method is called only if a
-   * stage callback is running on this node or has just finished. The stage callbacks are {@link
-   * #holdIo}, {@link #cleanUpFirst}, {@link #cleanUpSecond}, {@link #settle} and {@link #resumeIo}.
-   * A regroup restarts when a node joins or goes down. At a restart, a callback may be waiting for
-   * a member that has died. After a restart, a waiting callback must complete immediately, either
-   * normally or exceptionally. The next stage cannot begin until the waiting callback has
-   * completed. If the interrupted callback fails, the failure is ignored. After the restart, all
-   * stages are repeated.
+   * Called when a regroup (the protocol by which the nodes agree on the membership) has restarted
+   * with the given epoch. A regroup restarts when a node joins or goes down, and then repeats all
+   * its stages. This method is called only if a stage callback is running on this node or has just
+   * finished. The stage callbacks are {@link #holdIo}, {@link #cleanUpFirst}, {@link
+   * #cleanUpSecond}, {@link #settle} and {@link #resumeIo}.
+   *
+   * <p>A stage callback that is still running may be waiting for a member that has died. The
+   * listener must complete any waiting callback immediately, because the next stage cannot begin
+   * until then. The callback may complete normally or exceptionally, and a failure is ignored.
    */
   default void regroupRestarted(long epoch) {}
 

@@ -313,8 +313,8 @@ final class MembershipOperations {
   }
 
   /**
-   * Returns a rejection if a regroup must not start now. A regroup must not start if a member is
-   * unreachable but has not been declared dead.
+   * Returns a rejection if the nodes must not renegotiate the cluster's membership (regroup) now.
+   * They must wait until every unreachable node has returned or been declared dead.
    */
   Optional<ServiceResult> regroupRejection(ClusterView view) {
     DeathDetector deaths = member.link().deaths();

@@ -15,11 +15,13 @@ import java.util.concurrent.CompletionStage;
 import java.util.stream.Collectors;
 
 /**
- * This node's membership in the view. This class renews the node's lease, performs the node's part
- * of each regroup stage, and ejects members that fall behind. It also removes members from the view
- * once they are confirmed dead or have left.
+ * This node's participant in the cluster membership protocol. This class renews the node's lease
+ * and ejects members that fall behind. It performs the node's part of each stage of a regroup, in
+ * which the nodes agree on a new member list (view). It also removes members from the view once
+ * they are confirmed dead or have left.
  *
- * <p>Threading: runs on the loop; the methods that lockspaces call may be called from any thread.
+ * <p>Threading: runs on the event loop, except that the methods used by lockspaces may be called
+ * from any thread.
  */
 final class MembershipProtocolParticipant implements Standing {
   private static final System.Logger LOG = DlmLogger.of(MembershipProtocolParticipant.class);
@@ -157,10 +159,11 @@ final class MembershipProtocolParticipant implements Standing {
   }
 
   /**
-   * Ejects the members that are late with a lease renewal or with a stage of a regroup. Lateness is
-   * measured at the time when this node sent its own latest acknowledged renewal. This node has
-   * received all events that occurred before it sent the renewal. After a pause of this node, later
-   * events may still be queued in the event loop behind the renewal's reply.
+   * Ejects the members that are late in renewing their lease or in completing a stage of a regroup.
+   * Deadlines are compared not with the current time, but with the time at which this node sent its
+   * last successful lease renewal. When ZooKeeper replies to a renewal, this node has already
+   * received all events from before the renewal was sent. If this node was paused, more recent
+   * events may still be waiting in the event loop's queue.
    */
   private void ejectLaggingMembers(long sent) {
     ClusterView view = link.view().view();
@@ -204,8 +207,9 @@ final class MembershipProtocolParticipant implements Standing {
   }
 
   /**
-   * Updates the recorded progress of each member. When a membership change (regroup) restarts, the
-   * timer keeps running for any member that has made no progress.
+   * Updates the recorded progress of each member through the stages of a membership change
+   * (regroup). If the regroup restarts, a member that has made no progress does not get a new
+   * timeout.
    */
   private void noteProgress(ClusterView newer, boolean sameEpoch) {
     long now = now();

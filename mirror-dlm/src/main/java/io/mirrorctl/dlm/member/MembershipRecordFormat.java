@@ -13,8 +13,8 @@ import java.util.function.Function;
 final class MembershipRecordFormat {
 
   /**
-   * The maximum size of a record in bytes. A record that lists the maximum number of nodes is
-   * smaller than this.
+   * The maximum size of a record in bytes. The limit is large enough for a cluster with the maximum
+   * number of nodes.
    */
   private static final int MAX_BYTES = 512 * 1024;
 

@@ -24,8 +24,8 @@ final class MembershipSession {
     void peersChanged();
 
     /**
-     * Called when the state of the session changes. After a reconnection, the view and the peers
-     * are already being read again.
+     * Called when the state of the session changes. After a reconnection, the session starts to
+     * reread the cluster view and the state of the peers before it makes this call.
      */
     void session(SessionEvent event);
   }
@@ -107,8 +107,8 @@ final class MembershipSession {
   }
 
   /**
-   * Waits for the reads that were triggered by earlier changes. This method sends one more read and
-   * waits for it. One extra read is enough, because reads complete in order.
+   * Waits until the store reads that earlier change notifications started have completed. Because
+   * reads complete in order, this method only has to send one more read and wait for it.
    */
   private void awaitReads(CompletableFuture<Void> done) {
     loop.when(

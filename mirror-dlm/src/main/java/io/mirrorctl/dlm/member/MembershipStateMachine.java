@@ -381,10 +381,10 @@ final class MembershipStateMachine {
   }
 
   /**
-   * Arranges to record when the last I/O of this incarnation completes, once the lease has ended.
-   * This method does not block. The node's next incarnation uses the recorded completion to confirm
-   * that this incarnation no longer writes. The completion is recorded even if this incarnation's
-   * event loop has already been closed.
+   * Arranges to record that this incarnation has stopped writing, once its lease has ended and its
+   * last I/O has completed. This method does not block. When the node rejoins, it uses the record
+   * to confirm that its previous incarnation no longer writes. The record is made even if this
+   * incarnation's event loop has already been closed.
    */
   private void vouchAfter(CompletionStage<Void> ioEnded) {
     CompletableFuture<Void> end =

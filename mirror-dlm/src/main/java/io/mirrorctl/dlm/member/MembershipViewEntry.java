@@ -31,13 +31,14 @@ record MembershipViewEntry(
     /** The member takes part in regroups. */
     UP,
     /**
-     * The member is still in the view, but performs no more I/O and may not take part in regroups.
+     * The member is still listed in the cluster view, but performs no more I/O and must not take
+     * part in agreeing on new views (regroups).
      */
     STOPPING,
     /**
      * The member confirmed that its I/O was paused and then became unreachable. The member cannot
-     * resume its I/O. The regroup does not wait for the member. The member remains in the view
-     * until it is declared dead.
+     * resume its I/O. The other nodes agree on a new view (regroup) without waiting for this
+     * member. The member remains in the view until it is declared dead.
      */
     QUIET,
     /**
@@ -46,8 +47,8 @@ record MembershipViewEntry(
      */
     LEFT,
     /**
-     * The member has left permanently, like a member in the state {@link #LEFT}, but has not
-     * cleaned up.
+     * The member has left the cluster permanently, as in {@link #LEFT}, but without cleaning up
+     * first.
      */
     HALTED;
 

@@ -17,10 +17,11 @@ final class MembershipZnodes {
   private MembershipZnodes() {}
 
   /**
-   * Returns the path of the marker entry with which an incarnation advertises its capabilities. The
-   * marker declares that entries may be removed and recreated, and that a node number may be
-   * reassigned to another name. The marker exists as long as the incarnation's session does. Nodes
-   * of the first release do not create the marker.
+   * Returns the path of the marker entry that advertises the capabilities of a node's incarnation.
+   * By creating the marker, a node declares that it can cope with entries that are removed and
+   * recreated. The node also declares that it can cope with a node number being reassigned to
+   * another name. The marker disappears when the incarnation's session ends. Nodes that run the
+   * first release do not create the marker.
    */
   static String aware(Incarnation id) {
     return CLUSTER + "/" + AWARE + name(id);

@@ -18,13 +18,14 @@ import java.util.stream.Collectors;
  * last renewed its lease. The tracker also records which members can no longer renew their leases,
  * because they have lost their session or were ejected.
  *
- * <p>This node always learns of a lease renewal later than the member sent it. This node can miss
- * only those renewals that were sent before it connected or reconnected. A member's lease has
- * therefore expired, by any accurate clock, once {@link #sinceRenewal} reaches the lease duration.
+ * <p>This node sees a lease renewal only after the member has sent it, so it never overestimates
+ * the age of a lease. While this node is connected to ZooKeeper, it sees every renewal; it can miss
+ * only those sent before it connected or reconnected. Once {@link #sinceRenewal} reaches the lease
+ * duration, the member's lease has therefore expired according to any accurate clock.
  *
- * <p>The end of a session does not imply that the lease has expired. If a write arrives through a
- * ZooKeeper follower, the leader restarts the session timer late or not at all. The ZooKeeper
- * leader may therefore end a session whose lease is still valid.
+ * <p>A member's lease can still be valid after its ZooKeeper session has ended. When a member
+ * renews its lease through a ZooKeeper follower, the leader resets the member's session timer late
+ * or not at all. The ZooKeeper leader may therefore end a session whose lease is still valid.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -214,8 +215,8 @@ final class PeerLivenessTracker {
   }
 
   /**
-   * Returns how long ago this node noticed that the member can no longer renew its lease. Only
-   * observations during the current connection count.
+   * Returns the time since this node noticed that the given member can no longer renew its lease.
+   * Anything that this node noticed before its last reconnection is ignored.
    */
   Duration sinceUnableToRenew(Incarnation id) {
     return Optional.ofNullable(tracks.get(id))
@@ -226,9 +227,9 @@ final class PeerLivenessTracker {
 
   /**
    * Returns whether the given member may have been lost in an outage that also affected other
-   * nodes. This method assumes an outage if any other node, including this one, has missed lease
-   * renewals since the member's last renewal. An outage is also assumed if this node has seen no
-   * renewal by the member since joining or reconnecting.
+   * nodes. An outage is assumed if a second node, possibly this one, has missed lease renewals
+   * since the member last renewed its lease. An outage is also assumed if this node has not seen
+   * the member renew its lease since this node joined or reconnected.
    */
   boolean isOutage(Incarnation id) {
     PeerState dead = tracks.get(id);

@@ -19,9 +19,9 @@ public sealed interface QuorumResult {
   String text();
 
   /**
-   * The result of a successful request. For a query, the {@code node} field names the winner of the
-   * arbitration, and is empty if there was no arbitration. For a change, the {@code node} field
-   * names the new quorum owner, and is empty if ownership was released.
+   * The result of a successful request. If the request asked who won the arbitration, {@code node}
+   * is the winner, or empty if there was no arbitration. If the request changed the quorum owner,
+   * {@code node} is the new owner, or empty if ownership was released.
    *
    * @param epoch the epoch of the regroup to which the result applies
    */

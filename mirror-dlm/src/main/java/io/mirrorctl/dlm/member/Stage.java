@@ -6,9 +6,9 @@ package io.mirrorctl.dlm.member;
  */
 public enum Stage {
   /**
-   * The regroup is postponed because a member is unreachable, and has neither paused its I/O nor
-   * been declared dead. Until the unreachable member is declared dead, I/O continues under the
-   * previous view.
+   * The agreement on a new view (the regroup) is postponed because a member is unreachable. The
+   * unreachable member has not paused its I/O, and has not been declared dead yet. Until the member
+   * is declared dead, I/O continues under the previous view.
    */
   PUT_OFF,
   /**
@@ -44,7 +44,7 @@ public enum Stage {
     };
   }
 
-  /** Returns whether a member that has completed this stage has also completed the other stage. */
+  /** Returns whether this stage is the same as the other stage or comes after it. */
   boolean covers(Stage other) {
     return compareTo(other) >= 0;
   }

@@ -23,7 +23,7 @@ final class TimeLimitedArbiterClient {
   private final Duration timeout;
   private final Duration equaliser;
 
-  /** The vote on the most recent question. */
+  /** This node's vote in the most recent arbitration, as decided by the arbiter. */
   private CompletableFuture<Vote> vote = new CompletableFuture<>();
 
   private CompletableFuture<Void> mayWin = new CompletableFuture<>();
@@ -77,9 +77,10 @@ final class TimeLimitedArbiterClient {
   }
 
   /**
-   * Handles a view change. The quorum owner gets a head start in the arbitration through a delay
-   * (the equaliser). This method ends the delay as soon as a node has won the arbitration. If the
-   * regroup restarts, this method abandons the vote.
+   * Handles a view change. To give the quorum owner a head start in an arbitration, every other
+   * node waits before it declares itself the winner. This method ends that wait (the {@code
+   * equaliser} delay) as soon as the view shows a winner. If the regroup has restarted, this method
+   * abandons the current vote.
    */
   void viewChanged(ClusterView newer) {
     if (newer.epoch() != newest.epoch()) {

@@ -14,27 +14,26 @@ import java.util.function.Function;
 /**
  * A channel for broadcasting messages among the members of a lockspace. The channel uses the
  * protocol of Linux's md-cluster, which is built on the locks {@code token}, {@code message} and
- * {@code ack} (docs/protocols/messages.md). The holder of the {@code token} lock is the sender.
+ * {@code ack} (docs/protocols/messages.md). Only the holder of the {@code token} lock may send.
  *
  * <p>Every member applies every message exactly once, in the same order, before the sender
  * continues (invariant I6). A node never sends and receives at the same time, and does not receive
- * its own messages. A sender may die after some members have seen its message. If any member may
- * have seen a dead sender's message, all members receive that message before any new one. If a dead
- * sender's message is a {@code Proposal}, the proposal is undone after delivery. If a node dies
- * during a transaction, later transactions report the interruption through {@link
- * Transaction#interrupted}.
+ * its own messages. If a sender dies and any member may already have seen its message, that message
+ * is delivered to all members before any new one. If the interrupted message is a {@code Proposal}
+ * (a request that receivers may refuse), it is undone after delivery. If a node dies during a
+ * transaction, later transactions report the interruption through {@link Transaction#interrupted}.
  *
- * <p>A node participates from {@link #join} onward. The channel must receive the events of its
- * lockspace even before {@code join} is called. The caller must therefore forward every {@link
- * LockspaceListener} callback to the channel first.
+ * <p>A node takes part in the channel once it has called {@link #join}. The channel must receive
+ * the events of its lockspace even before {@code join} is called. The caller must therefore forward
+ * every {@link LockspaceListener} callback to the channel first.
  *
  * <p>A sender waits indefinitely for the {@code token} lock, unless the request is cancelled. If a
  * member does not answer a message within the timeout, the sender requests the member's ejection.
- * The sender then waits until the ejected member has left the lockspace. A node that has to stop
- * while waiting for an ejection halts its whole cluster membership. A stopping node also halts if
- * it has sent a message in a transaction that is still open. Merely leaving the lockspace would
- * release the {@code token} lock as if all work were complete, although the node's slot may need a
- * takeover.
+ * The sender then waits until the ejected member has left the lockspace. If the sender has to stop
+ * during that wait, it halts its whole cluster membership instead of just leaving the lockspace. A
+ * node also halts if it has to stop after sending a message but before ending the transaction. An
+ * orderly leave would release the {@code token} lock and suggest that the node had finished its
+ * work, although its slot may need a takeover.
  *
  * <p>Methods may be called from any thread. The channel completes its futures and calls its
  * listener on the event loop, which must be the lockspace's loop. A channel obtained from {@code
@@ -84,10 +83,9 @@ public final class BroadcastChannel implements LockspaceListener {
   }
 
   /**
-   * Makes this node a participant of the channel and begins a transaction. The node reads its
-   * initial state (view, superblocks, value blocks) inside this transaction, so that the state
-   * cannot change while it is read. Once the transaction ends, the node receives messages and must
-   * answer them promptly.
+   * Joins the channel and begins a transaction. The node reads its initial state (view,
+   * superblocks, value blocks) inside this transaction, where no other node can change it. Once the
+   * transaction ends, the node receives messages and must answer them promptly.
    */
   public Pending<Begun> join() {
     return begin(true);

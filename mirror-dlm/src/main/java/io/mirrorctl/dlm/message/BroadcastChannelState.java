@@ -59,9 +59,9 @@ final class BroadcastChannelState {
   }
 
   /**
-   * Returns whether this node has verified that no message from a dead sender is only partly
-   * delivered. After a member dies, the result is false until this node has acquired the token and
-   * repeated the check.
+   * Returns whether this node has checked that dead senders left no half-delivered message. The
+   * result becomes false when a member dies, and stays false until this node has acquired the token
+   * lock and checked again.
    */
   boolean verified() {
     return verified;

@@ -66,7 +66,7 @@ final class BroadcastDeliveryProcedure {
   }
 
   /**
-   * Waits for the answers to a message that was published as part of a larger batch of lock
+   * Waits for the answers to a message that the caller has already sent, together with other lock
    * requests.
    */
   void published(Envelope envelope, RunOutcome ran, Consumer<Delivery> told) {
@@ -120,7 +120,10 @@ final class BroadcastDeliveryProcedure {
     }
   }
 
-  /** Returns the message locks to their idle modes. This node keeps the token. */
+  /**
+   * Converts the locks that were used to deliver a message back to their idle modes. This node
+   * keeps the token lock.
+   */
   void close(Runnable next) {
     List<ResourceRequest> asks = exchange.close();
     if (asks.isEmpty()) {

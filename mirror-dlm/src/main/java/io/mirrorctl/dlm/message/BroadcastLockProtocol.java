@@ -36,7 +36,10 @@ interface BroadcastLockProtocol {
    */
   void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> told);
 
-  /** Returns the requests that release the sender's locks on the receivers' resources. */
+  /**
+   * Returns the lock requests with which the sender releases its own locks on the receivers'
+   * resources.
+   */
   List<ResourceRequest> close();
 
   /** Reads the message after this node has been notified of it. */
@@ -49,8 +52,8 @@ interface BroadcastLockProtocol {
   List<ResourceRequest> skip();
 
   /**
-   * Returns the lock resource that a receiver waits on after it has answered. The receiver waits on
-   * the resource until the sender finishes.
+   * Returns the name of the lock on which a receiver waits after it has answered a message. The
+   * wait ends when the sender has finished with the message.
    */
   String waitsOn();
 }

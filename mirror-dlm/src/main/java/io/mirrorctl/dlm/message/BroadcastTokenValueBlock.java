@@ -6,10 +6,10 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The value block of the {@code token} lock, which serializes senders. Each holder writes this
- * block when it releases the lock. The sequence number in this block normally matches the one in
- * the {@code message} block. Differing sequence numbers mean that a sender died before all members
- * had answered its message.
+ * The value block of the {@code token} lock, which lets only one node send at a time. Each holder
+ * writes this block when it releases the lock. The sequence number in this block normally matches
+ * the one in the value block of the {@code message} lock. If the two sequence numbers differ, a
+ * sender died before all members had answered its message.
  *
  * @param sequence the sequence number of the last message that every member has applied
  * @param interrupted whether a holder died and no node has resolved that holder's incomplete work

@@ -8,9 +8,10 @@ package io.mirrorctl.dlm.message;
  */
 public interface ChannelListener extends MessageListener {
   /**
-   * Requests the ejection of a member that does not answer or cannot apply a mandatory message
-   * ({@link ClusterMessage.Fact}). The channel calls this method repeatedly as long as the member
-   * does not answer. The sender waits until the member is out of the lockspace.
+   * Requests the ejection of a member that does not answer, or that cannot apply a message that all
+   * members must accept (a {@link ClusterMessage.Fact}). The channel calls this method repeatedly
+   * as long as the member does not answer. The node that sent the message waits until the member
+   * has been removed from the lockspace.
    */
   void eject(int slot, String reason);
 

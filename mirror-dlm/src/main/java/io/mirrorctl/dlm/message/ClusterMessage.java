@@ -13,18 +13,18 @@ import java.util.stream.IntStream;
 
 /**
  * A message that a node broadcasts to the other members of a lockspace. Nodes that share an array
- * send the messages of Linux's md-cluster. Three additional messages change the set of member disks
- * (docs/protocols/array.md, A change of members). Programs with their own lockspace send {@link
- * Application} messages.
+ * use the same message types as Linux's md-cluster. Three additional messages change the set of
+ * member disks (docs/protocols/array.md, A change of members). Programs with their own lockspace
+ * send {@link Application} messages.
  *
- * <p>Any receiver may refuse a {@link Proposal}. If one receiver refuses, all nodes undo the
- * proposal. A {@link Fact} reports something that has already happened, so a node halts if it
- * cannot apply a fact (docs/protocols/messages.md, Answers).
+ * <p>A {@link Proposal} is a message that any receiver may refuse. If one receiver refuses, all
+ * nodes undo the proposed change. A {@link Fact} is a message about something that has already
+ * happened. A node that cannot apply such a message halts (docs/protocols/messages.md, Answers).
  *
  * <p>Sizes are in sectors of 512 bytes. Member disks are numbered from 0 to 255.
  *
- * <p>Later releases may add cases and record components. Give every {@code switch} a {@code
- * default} branch, and use accessors instead of record patterns.
+ * <p>Later releases may add message types and record components. To stay compatible, give every
+ * {@code switch} a {@code default} branch, and use accessors instead of record patterns.
  */
 public sealed interface ClusterMessage {
 
@@ -105,8 +105,8 @@ public sealed interface ClusterMessage {
 
   /**
    * Proposes that all nodes mark a member disk as failed, because the disk is failing on the
-   * sending node. If a node can reach the member, the node refuses with the reason {@code reached}.
-   * A node accepts if it cannot reach the member, or if its probe does not finish in time.
+   * sending node. Each receiver probes the disk, and refuses the proposal with the reason {@code
+   * reached} if the disk responds. A receiver accepts the proposal if its probe fails or times out.
    */
   record Probe(int number) implements Proposal {
     public Probe {
@@ -116,9 +116,10 @@ public sealed interface ClusterMessage {
 
   /**
    * Reports that the sender has lost its session with a member's disk server. Each receiver asks
-   * the disk server to terminate the lost session. A receiver refuses this proposal with the reason
-   * {@code cut} if the server has terminated the session and the receiver can reach the member. All
-   * other receivers accept the proposal.
+   * the disk server to terminate the lost session. To confirm success, a receiver replies with a
+   * refusal whose reason is {@code cut}. Success means that the server has terminated the session
+   * and that the receiver can reach the member. A receiver that cannot confirm success accepts the
+   * message.
    */
   record Cut(int number, LostSession session) implements Proposal {
     public Cut {
@@ -165,8 +166,8 @@ public sealed interface ClusterMessage {
 
   /**
    * A message from an application to its instances on the other nodes. The channel does not
-   * interpret the content. Nodes refuse this message in an array's lockspace. Nodes that run the
-   * first release always refuse it.
+   * interpret the content. Application messages are refused in a lockspace that belongs to an
+   * array. Nodes that run the first release of mirrorctl refuse them in every lockspace.
    *
    * @param content at most {@link #MAX_BYTES} bytes
    */
@@ -187,8 +188,8 @@ public sealed interface ClusterMessage {
   /**
    * Announces that the sender holds the {@code resync} lock and is starting to resync. A waiting
    * spare may become active when the resync starts. This message type comes from Linux's
-   * md-cluster. Arrays never send this message and ignore it on receipt, because the {@code resync}
-   * lock conveys the same information.
+   * md-cluster. Arrays in mirrorctl neither send this message nor act on it, because the {@code
+   * resync} lock already shows that a resync is running.
    */
   record ResyncStart() implements Proposal {}
 
@@ -215,8 +216,8 @@ public sealed interface ClusterMessage {
     /** Any other change: members are added, become active or change roles. */
     OTHER,
     /**
-     * The change reconciles the superblocks, because a node died in the middle of an earlier
-     * change.
+     * A node died in the middle of changing the members, and this change makes the superblocks
+     * consistent again.
      */
     REGROUPED
   }
@@ -290,9 +291,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Announces that all bitmaps cover the given array size, so the size may be shown to clients.
-   * This message type comes from Linux's md-cluster. Arrays neither send nor act on this message,
-   * because the superblocks convey the same information.
+   * Announces that every node's bitmap has been resized, so that clients may now see the array's
+   * new size. This message type comes from Linux's md-cluster. Arrays neither send nor act on this
+   * message, because the superblocks convey the same information.
    */
   record ChangeCapacity(long sectors) implements Fact {
     public ChangeCapacity {

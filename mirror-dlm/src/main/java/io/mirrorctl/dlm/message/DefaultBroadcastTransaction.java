@@ -105,8 +105,8 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
   }
 
   /**
-   * Runs the task once the message locks are idle. A message is reported as delivered before its
-   * locks are released, so the locks may still be busy with the previous message.
+   * Runs the task as soon as the locks used for sending messages are idle. The locks may still be
+   * in use for the previous message, because a delivery is reported before its locks are released.
    */
   private void whenIdle(Runnable task) {
     if (busy) {
@@ -118,7 +118,8 @@ final class DefaultBroadcastTransaction implements Transaction, BroadcastTokenRe
   }
 
   /**
-   * Records that all message locks are idle, apart from the token. Also runs the next waiting task.
+   * Records that the locks for sending a message are idle again, although this node still holds the
+   * token (the lock that serializes broadcasts). Also runs the next waiting task.
    */
   void idle() {
     busy = false;

@@ -4,10 +4,11 @@ package io.mirrorctl.dlm.message;
 public sealed interface Delivery {
 
   /**
-   * Every member of the lockspace has applied the message or has left the lockspace. A proposal is
-   * already final if the sender released the {@code token} lock after sending the proposal. Within
-   * a transaction, a proposal becomes final with the next message or when the transaction ends. If
-   * the sender dies before a proposal is final, the proposal is undone.
+   * Every member of the lockspace has applied the message or has left the lockspace. If the message
+   * proposes a change, the receivers undo the change if the sender dies before making it final.
+   * Outside a transaction, the sender has already made the change final by releasing the {@code
+   * token} lock. Inside a transaction, the change becomes final with the next message or at the end
+   * of the transaction.
    *
    * @param losses the disk failures that receivers reported in their answers to a {@link
    *     ClusterMessage.Hold}
@@ -29,10 +30,10 @@ public sealed interface Delivery {
   record NotSent(String reason) implements Delivery {}
 
   /**
-   * This node's participation in the lockspace ended before all members had answered. If any member
-   * has received the message, all members will receive it. If the message proposes a change, the
-   * members normally undo that change. However, the change stays in effect if the sender had
-   * already released the {@code token} lock and merely missed the confirmation.
+   * This node dropped out of the lockspace before all members had answered. If any member has
+   * received the message, all members will receive it. If the message proposes a change, the
+   * members normally undo that change. However, the change stays in effect if this node had already
+   * released the {@code token} lock and only missed the confirmation of that release.
    */
   record Lost(String reason) implements Delivery {}
 }

@@ -1,8 +1,8 @@
 package io.mirrorctl.dlm.message;
 
 /**
- * The failures of member disks that receivers report in their answers to a {@link
- * ClusterMessage.Hold}.
+ * The disk failures that nodes report when they answer a request to pause I/O ({@link
+ * ClusterMessage.Hold}).
  *
  * @param failing the numbers of the members that are failing on the receivers as well
  * @param missed whether a write did not reach every member; if true, the change of members must not

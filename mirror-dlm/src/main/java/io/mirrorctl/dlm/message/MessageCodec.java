@@ -49,8 +49,8 @@ public final class MessageCodec {
   static final int AT_SEQUENCE = 4;
 
   /**
-   * The lowest message kind that denotes a {@link ClusterMessage.Fact}, which receivers cannot
-   * refuse.
+   * The lowest type code of the messages that receivers cannot refuse ({@link
+   * ClusterMessage.Fact}).
    */
   static final int FACTS = 0x80;
 

@@ -9,14 +9,15 @@ import java.util.function.Consumer;
 @FunctionalInterface
 public interface MessageListener {
   /**
-   * Applies a message from another node, or refuses a proposal. The sender continues when the
-   * future has completed on every receiver. This node is ejected if its future does not complete.
-   * This node halts if it refuses a {@link ClusterMessage.Fact} or if the future for a fact fails.
-   * If the future for a proposal fails, the proposal is refused.
+   * Applies a message from another node, or refuses it if it is a proposal that this node cannot
+   * accept. The sender waits until the returned future has completed on every receiver. If the
+   * future never completes, this node is ejected. A {@link ClusterMessage.Fact} is a message that
+   * must be applied, so this node halts if it refuses one or if the future fails. For a proposal, a
+   * failed future counts as a refusal.
    *
-   * <p>Each message is delivered once and in the same order on all nodes. The channel never
-   * delivers a message before the previous one has been applied, or during a transaction of this
-   * node.
+   * <p>Each message is delivered once and in the same order on all nodes. A message is delivered
+   * only after the previous one has been applied. No message is delivered while this node has a
+   * transaction open.
    */
   CompletableFuture<Answer> receive(Envelope envelope);
 

@@ -6,10 +6,10 @@ import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import java.util.List;
 
 /**
- * The receiving side of a broadcast channel. Another node announces a message by requesting this
- * node's {@code ack} lock in EX mode. For each announcement, the receiver reads the message,
- * applies it completely, and answers. The notification of a new message always arrives early
- * enough, so the sender cannot mistake an old answer for a new one.
+ * The receiving side of a broadcast channel. A sender announces a message by requesting the {@code
+ * ack} lock in exclusive (EX) mode, which notifies this node. For each announcement, the receiver
+ * reads the message, applies it completely, and answers. The receiver is always notified before the
+ * sender could mistake its answer to the previous message for an answer to the new one.
  */
 final class MessageReceiver {
   private enum Stage {
@@ -45,15 +45,15 @@ final class MessageReceiver {
     return wanted;
   }
 
-  /** Discards all requests for {@code ack} that have been recorded so far. */
+  /** Forgets that another node has requested the {@code ack} lock. */
   void clearRequest() {
     wanted = false;
   }
 
   /**
-   * Stops waiting for a sender that does not finish. This method has an effect only if the receiver
-   * simply accepted the message. If the receiver gave any other answer, it keeps waiting so that
-   * the sender can read the answer.
+   * Stops waiting for the sender to finish delivering the current message. The wait ends only if
+   * this node's answer was a plain acceptance. After any other answer, this node keeps waiting so
+   * that the sender can read the answer.
    */
   void stopWaiting() {
     if (stage == Stage.ANSWERED && state.answer() instanceof Answer.Accepted) {

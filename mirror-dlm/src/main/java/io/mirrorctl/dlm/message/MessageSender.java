@@ -15,15 +15,15 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The sending side of a broadcast channel. The sender keeps a queue of requests to send. For one
- * request at a time, the sender acquires the {@code token} lock, which keeps other nodes from
- * sending.
+ * The sending side of a broadcast channel. The sender keeps a queue of requests and handles them
+ * one at a time. For each request, the sender acquires the {@code token} lock, which keeps other
+ * nodes from sending.
  *
  * <p>Normally, one commit both acquires the {@code token} lock and publishes the message. Another
  * sender may have died in the middle of a delivery, leaving a message that some members have not
- * answered. If a delivery may have been interrupted, this node first looks for the unanswered
- * message in the {@code message} lock. This node completes an interrupted delivery before it sends
- * anything else. See docs/protocols/messages.md.
+ * answered. If a sender may have died while delivering, this node first checks whether it left a
+ * message in the {@code message} lock. This node finishes delivering a dead sender's message before
+ * it sends anything else. See docs/protocols/messages.md.
  */
 final class MessageSender {
   private final BroadcastChannelState state;
@@ -35,8 +35,8 @@ final class MessageSender {
   private Optional<BroadcastTokenRequest> current = Optional.empty();
 
   /**
-   * Whether this node has combined its request for the {@code token} lock with the message. A
-   * combined request lets one commit both grant the lock and publish the message.
+   * Whether this node has requested the {@code token} lock and submitted its message in a single
+   * request. Combining the two lets one commit both grant the lock and publish the message.
    */
   private boolean combinedRequestPending;
 
@@ -125,9 +125,9 @@ final class MessageSender {
   }
 
   /**
-   * Handles the death of a member. The member may have died in the middle of sending a message.
-   * This node can rule out a partly delivered message only if it is sure that it holds the {@code
-   * token} lock.
+   * Handles the death of a lockspace member. The dead node may have been sending a message that has
+   * reached only some of the receivers. An interrupted message is impossible only if this node is
+   * certain that it holds the {@code token} lock, which every sender needs.
    */
   void onMemberDeath() {
     if (joined && (!holds || releasingToken)) {
@@ -383,8 +383,9 @@ final class MessageSender {
   }
 
   /**
-   * Releases the {@code token} lock and reports the outcome of the send. The outcome of a proposal
-   * is not reported until the lock is released, because the release makes the proposal final.
+   * Releases the {@code token} lock and reports the outcome of the send. A proposal (a message that
+   * receivers may refuse) becomes final only when the lock is released. The outcome of a proposal
+   * is therefore reported after the release.
    */
   private void endTurn(ClusterMessage last, Runnable told) {
     boolean isProposal = last instanceof ClusterMessage.Proposal;

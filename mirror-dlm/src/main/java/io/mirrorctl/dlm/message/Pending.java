@@ -13,9 +13,9 @@ public final class Pending<T> {
   }
 
   /**
-   * Returns the outcome. If the channel comes from {@code LockManager}, cancelling this future or
-   * letting it time out is equivalent to calling {@link #cancel}. Cancelling the future or letting
-   * it time out also ends any transaction that has begun in the meantime.
+   * Returns a future for the outcome of the request. If the channel comes from {@code LockManager},
+   * cancelling this future or letting it time out is equivalent to calling {@link #cancel}. If the
+   * request has already begun a transaction by then, that transaction is ended too.
    */
   public CompletableFuture<T> outcome() {
     return outcome;

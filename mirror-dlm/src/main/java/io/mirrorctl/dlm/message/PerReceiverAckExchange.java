@@ -15,10 +15,11 @@ import java.util.function.Consumer;
  * A message exchange that gives each receiver its own {@code ack} resource. No two receivers ever
  * change the same record, so the cost does not grow with the number of receivers (decision 6).
  *
- * <p>A receiver needs no lock on the {@code message} resource, because no node overwrites a message
- * before the receiver has answered it. A receiver may read a message before the sender requests an
- * answer. Each answer therefore identifies the message that it belongs to. If the sender asks about
- * a message that has already been applied, the receiver repeats its answer.
+ * <p>A receiver reads the {@code message} resource without locking it. Reading without a lock is
+ * safe, because a message is never overwritten until the receiver has answered it. A receiver may
+ * read a message before the sender requests an answer. Each answer therefore states which message
+ * it is for. If the sender requests an answer to a message that the receiver has already applied,
+ * the receiver repeats its earlier answer.
  */
 final class PerReceiverAckExchange implements BroadcastLockProtocol {
   private final BroadcastChannelState state;
@@ -48,7 +49,7 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
   }
 
   /**
-   * Collects the answers of the current members. No other node can join the exchange until the
+   * Collects each current member's answer to the message. The set of members cannot grow until the
    * sender releases the {@code token} lock.
    */
   @Override
@@ -124,9 +125,10 @@ final class PerReceiverAckExchange implements BroadcastLockProtocol {
   }
 
   /**
-   * Returns the lock requests that repeat this node's last answer. The node that requested the
-   * {@code ack} lock may have died. Even if the requester has died, this node must change its
-   * {@code ack} lock in order to be notified of the next request.
+   * Returns the lock requests that repeat this node's answer to the previous message. This method
+   * is needed when another node has requested the {@code ack} lock but sent no message, for example
+   * because it died. This node must still convert its {@code ack} lock, or it would not be notified
+   * of the next request.
    */
   @Override
   public List<ResourceRequest> skip() {

@@ -52,9 +52,9 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
 
   /**
    * Creates the announcement for the given resync windows. The announcement's bit mask shows which
-   * parts of the last window will be copied. Each part is rounded outwards to whole granules, where
-   * a granule is the range that one mask bit covers. The first window needs no mask, because an
-   * earlier announcement already described it.
+   * parts of the last window will be copied. One mask bit covers a fixed range (a granule), so each
+   * part is widened to whole granules. The first window needs no mask, because an earlier
+   * announcement already described it.
    */
   public static ResyncWindows of(List<Window> windows) {
     Window last = windows.getLast();
@@ -91,8 +91,8 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Returns the parts of the last range that the mask selects, in ascending order and with adjacent
-   * parts merged.
+   * Returns the parts of the last range that are being resynced, according to the mask. The parts
+   * are in ascending order, and adjacent parts are merged.
    */
   public List<SectorRange> lastParts() {
     SectorRange last = ranges.getLast();

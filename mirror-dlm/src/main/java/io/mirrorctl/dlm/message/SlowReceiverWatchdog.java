@@ -6,8 +6,8 @@ import java.time.Duration;
 import java.util.Set;
 
 /**
- * A timer that repeatedly requests the ejection of members that keep a sender waiting for longer
- * than the timeout.
+ * A timer that detects members that are too slow to answer a broadcast message. Once the sender has
+ * waited longer than the timeout, the timer repeatedly requests their ejection.
  */
 final class SlowReceiverWatchdog {
   private final BroadcastChannelState state;

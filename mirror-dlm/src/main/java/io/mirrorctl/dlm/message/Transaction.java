@@ -11,17 +11,17 @@ import java.util.concurrent.CompletableFuture;
  */
 public interface Transaction {
   /**
-   * Returns whether a node died during its transaction and no node has called {@link #settled}
-   * since. If the result is true, the dead node's transaction may be incomplete.
+   * Returns whether a node died in the middle of a transaction that may still be incomplete. The
+   * result stays true until some node calls {@link #settled}.
    */
   boolean interrupted();
 
-  /** Records that the incomplete work of an earlier transaction has been resolved. */
+  /** Records that this node has cleaned up after a transaction that a dead node left incomplete. */
   void settled();
 
   /**
-   * Broadcasts a message. The future completes when all members have applied the message, or when a
-   * refused proposal has been undone.
+   * Broadcasts a message. The future completes when all members have applied the message. If a
+   * member refuses a proposed change, the future completes once that change has been undone.
    */
   CompletableFuture<Delivery> send(ClusterMessage message);
 

@@ -224,8 +224,8 @@ public final class ClusterTextRecordStore {
     }
 
     /**
-     * Checks whether the change was refused only because an earlier attempt had already committed
-     * it.
+     * Checks whether a refused change is in fact already stored. A retry is refused if the first
+     * attempt succeeded.
      */
     private void checkAlreadyCommitted(int index, Reason reason) {
       BackgroundTasks.onCompletion(

@@ -11,9 +11,9 @@ public sealed interface RecordUpdateResult {
   record Done(int version) implements RecordUpdateResult {}
 
   /**
-   * The record does not have the expected version and does not contain this change. If the
-   * connection was lost in the meantime, the change may have been committed and then overwritten by
-   * another writer.
+   * The record has a different version than expected, and does not contain the requested change. If
+   * the connection broke during the update, the change may nevertheless have been committed before
+   * another writer overwrote it.
    */
   record Outdated() implements RecordUpdateResult {}
 

@@ -32,7 +32,10 @@ public final class EntryVersionArithmetic {
     return other != NONE && (version == NONE || version - other < 0);
   }
 
-  /** Returns the number of changes since the version was last 0. */
+  /**
+   * Returns how many times an entry has changed since it was created or its version last wrapped
+   * around to 0.
+   */
   public static long changes(int version) {
     return Integer.toUnsignedLong(version);
   }

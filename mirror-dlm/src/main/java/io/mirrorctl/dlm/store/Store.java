@@ -13,18 +13,18 @@ import java.util.function.Consumer;
  *
  * <p>The commits of all sessions are totally ordered. Every session sees the commits in the same
  * order, but possibly with a delay. A read may miss recent commits of other sessions. A read always
- * reflects the session's own commits. A read also reflects every commit that the session has
- * already seen in a response or change notification.
+ * reflects the session's own commits. Once a response or notification has shown a commit to a
+ * session, all later reads of that session reflect the commit.
  *
  * <p>An instance represents one session. When the session is lost, all requests in flight and all
  * later requests fail with {@link SessionLostException}. A new session requires a new instance.
  *
  * <p>Threading: methods may be called from any thread. The store's event loop completes the futures
  * and reports changes and session events. Responses and notifications are delivered in the order in
- * which they arrived from the servers. If a read sees a change, the store reports the change before
- * it completes the read. The store also reports a change before it completes any later commit. When
- * this session's own commit makes a change, the store reports the change before it completes that
- * commit.
+ * which they arrived from the servers. The notification of a change arrives before the result of
+ * any read that sees the change. The notification also arrives before the result of any later
+ * commit. If this session made the change, the notification arrives before the result of the commit
+ * that made it.
  */
 public interface Store extends AutoCloseable {
   /**

@@ -9,7 +9,8 @@ public class StoreException extends Exception {
     /** No server of the ensemble responds. */
     UNREACHABLE(false),
     /**
-     * Servers are running but do not grant a session, because too few are up or they are too slow.
+     * Some servers are running, but they cannot open a session because too few of them are up or
+     * they are too slow.
      */
     NO_QUORUM(false),
     /** The servers, or the store's entries, deny access to the configured user. */

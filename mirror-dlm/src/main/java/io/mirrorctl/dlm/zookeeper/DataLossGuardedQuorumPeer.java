@@ -15,12 +15,12 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>A reinstalled server has lost the transactions that it acknowledged. If a reinstalled server
  * and a lagging server formed a majority, the ensemble would lose acknowledged transactions. A
- * server without data therefore abstains until the other servers have elected a leader and it has
- * synchronized with that leader.
+ * server without data therefore does not vote until it has synchronized with a leader that the
+ * others have elected.
  *
  * <p>ZooKeeper already ignores a server's vote if the server's last transaction ID is -1. However,
- * ZooKeeper relies on the operator to say whether an ensemble is new. This class infers whether the
- * ensemble is new from the last transaction ID of the elected server.
+ * ZooKeeper relies on the operator to say whether an ensemble is new. This class instead treats the
+ * ensemble as new if the elected leader has no transactions either.
  */
 final class DataLossGuardedQuorumPeer extends QuorumPeer {
   private static final System.Logger LOG = DlmLogger.of(DataLossGuardedQuorumPeer.class);

@@ -22,10 +22,9 @@ import org.apache.zookeeper.ZooKeeper;
 
 /**
  * A tracker for the current servers of a ZooKeeper ensemble. Dynamic reconfiguration may replace
- * the servers one by one. The tracker starts with the locally configured list of servers. When a
- * server joins the ensemble, the tracker adds it only if it responds at its configured address.
- * When a server leaves the ensemble, the tracker removes it. An address that this host cannot reach
- * is therefore never added.
+ * the servers one by one. The tracker starts with the locally configured list of servers. A server
+ * that joins the ensemble is added only if it responds at its configured address. An address that
+ * this host cannot reach is therefore never added. A server that leaves the ensemble is removed.
  *
  * <p>Threading: safe to call from any thread.
  */

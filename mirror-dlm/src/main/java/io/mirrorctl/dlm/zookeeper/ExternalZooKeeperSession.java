@@ -27,8 +27,8 @@ import org.apache.zookeeper.proto.CreateRequest;
  * The current session of an application's ZooKeeper client. The session outlives the store, so the
  * store must explicitly remove its ephemeral znodes and watches when it is closed.
  *
- * <p>Once this store has tried to create an ephemeral znode at a path, no other store may create an
- * ephemeral znode at that path.
+ * <p>Stores must not share the path of an ephemeral znode, even if one store has only tried to
+ * create the znode.
  */
 final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
   private static final Executor RETRY =
@@ -61,8 +61,8 @@ final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
 
   /**
    * Subscribes to session events by watching an unused path. A watcher is used instead of a Curator
-   * listener, because a watcher receives session events in order with the replies. A watcher also
-   * receives only the events of this session.
+   * listener, because it receives session events in the correct order relative to ZooKeeper's
+   * replies. Unlike a Curator listener, a watcher also receives no events from other sessions.
    */
   void subscribe(String unusedPath) throws KeeperException {
     var reply = new CompletableFuture<Integer>();
@@ -149,8 +149,8 @@ final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
   }
 
   /**
-   * Deletes znodes from newest to oldest, because an older znode may reserve the names of newer
-   * znodes.
+   * Deletes znodes from newest to oldest. The order matters because an older znode may act as the
+   * reservation for the names that newer znodes use.
    */
   private void delete(List<String> znodes) {
     if (znodes.isEmpty() || !session.getState().isAlive()) {

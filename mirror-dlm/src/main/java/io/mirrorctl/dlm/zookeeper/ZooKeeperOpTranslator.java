@@ -22,13 +22,14 @@ final class ZooKeeperOpTranslator {
   private ZooKeeperOpTranslator() {}
 
   /**
-   * Translates a commit into ZooKeeper operations. If a write would leave its znode at version -1,
-   * the write is repeated so that no client sees version -1. The repeated write goes at the end of
-   * the transaction, so that the other operations keep their indices.
+   * Translates a commit into ZooKeeper operations. A znode's version counter eventually wraps
+   * around to -1, which clients must never see. A write that would produce version -1 is therefore
+   * performed twice. The second write goes at the end of the transaction, so that the other
+   * operations keep their indices.
    *
-   * <p>Some servers skip version -1 themselves (ZOOKEEPER-4743). On a server that skips version -1,
-   * the repeated write leaves the znode at version 1 instead of 0. The writer then sees one version
-   * more than it expects, as if another client had stored the same data.
+   * <p>Some ZooKeeper servers skip version -1 themselves (ZOOKEEPER-4743). On those servers,
+   * writing twice leaves the znode at version 1 instead of 0. To the writer, the extra version
+   * looks as if another client had stored the same data again.
    */
   static List<org.apache.zookeeper.Op> toZooKeeper(
       List<StoreOp> ops, RootZnode root, Function<String, List<ACL>> owner) {
@@ -44,8 +45,8 @@ final class ZooKeeperOpTranslator {
   }
 
   /**
-   * Returns a transaction that advances a znode from version -1 to 0. The transaction includes a
-   * check that rolls back the write if the znode was not at version -1.
+   * Returns a transaction that advances a znode from version -1 to 0. If the znode has any other
+   * version, the transaction fails and changes nothing.
    */
   static List<org.apache.zookeeper.Op> advanceToZero(String znode, byte[] data) {
     return List.of(

@@ -75,8 +75,8 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * The divisor that gives the retry delay from the session timeout. The retry delay applies when
-   * overloaded servers throttle a request.
+   * The number of retries that fit into one session timeout, which determines the delay between
+   * retries. A request is retried after this delay if overloaded servers have throttled it.
    */
   private static final int RETRIES_PER_SESSION_TIMEOUT = 20;
 
@@ -94,8 +94,8 @@ public final class ZooKeeperStore implements Store {
   private boolean closed;
 
   /**
-   * The sequence number of the most recent barrier (an empty commit). Only the response to the most
-   * recent barrier counts, because a barrier covers only the requests that were sent before it.
+   * The sequence number of the most recent barrier (an empty commit). Responses to older barriers
+   * are ignored, because they say nothing about requests that were sent later.
    */
   private int lastBarrier;
 
@@ -426,8 +426,8 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * Sends a barrier, which is a transaction that always succeeds and passes through the whole
-   * ensemble. After a lost connection, the barrier precedes all other requests.
+   * Sends a barrier: a transaction that always succeeds, but that the whole ZooKeeper ensemble has
+   * to process. After a lost connection, the barrier is sent before any other request.
    */
   private void sendBarrier() {
     if (state == State.SUSPENDED) {

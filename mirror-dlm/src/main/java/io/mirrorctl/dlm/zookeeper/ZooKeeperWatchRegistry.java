@@ -15,10 +15,10 @@ import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher;
 
 /**
- * The table of a session's watches. The servers keep one watch for each path and depth, regardless
- * of the number of listeners. All listeners for a path and depth must therefore share one watcher.
- * If a path had several watchers, removing one of them would affect only the ZooKeeper client, and
- * the servers would keep sending events.
+ * The table of a session's watches. The ZooKeeper servers keep one watch for each path and depth,
+ * regardless of the number of listeners. All listeners with the same path and depth must therefore
+ * share one watcher. With several watchers on a path, removing one would not remove the watch on
+ * the servers, which would keep sending events.
  *
  * <p>Threading: the table is confined to the event loop.
  */

@@ -41,8 +41,8 @@ final class LoadGenerator {
       AioEngine.ofProcess().map(AioEngine::batchThatMayWait).orElseGet(Batch::withoutFiles);
 
   /**
-   * How long the calling thread waits for I/O completions. The few requests that exceed this limit
-   * are handed over to another thread.
+   * How long the calling thread waits for I/O completions. Another thread takes over waiting for
+   * the few requests that take longer.
    */
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 

@@ -208,12 +208,14 @@ final class DemoInitiator implements Closeable {
     return new Answer(Byte.toUnsignedInt(header.get(3)), sense);
   }
 
-  /** Decodes sense data in fixed format, which follows its length field. */
+  /** Decodes fixed-format sense data from a buffer that starts with the sense length field. */
   private static String sense(ByteBuffer data) {
     return data.remaining() < 16 ? "" : "%x/%04x".formatted(data.get(4) & 0xf, data.getShort(14));
   }
 
-  /** Answers a ping. The target starts no writes while its pings are unanswered. */
+  /**
+   * Answers a ping. The target does not start any write until the initiator has answered its pings.
+   */
   private void answerPing(ByteBuffer ping) throws IOException {
     int tag = ping.getInt(20);
     if (tag != NO_TAG) {

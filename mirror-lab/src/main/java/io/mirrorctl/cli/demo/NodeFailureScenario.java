@@ -24,8 +24,8 @@ final class NodeFailureScenario {
   private static final int SECONDS_TO_WATCH = 2;
 
   /**
-   * The lowest speed limit that the demo sets. The value is above the minimum resync speed that an
-   * array maintains while clients are active.
+   * The lowest resync speed limit that the demo sets. This limit is higher than the speed that an
+   * array guarantees for a resync while clients are active.
    */
   private static final long MIN_SPEED = 16L << 20;
 

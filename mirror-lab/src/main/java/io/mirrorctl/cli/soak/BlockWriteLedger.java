@@ -98,7 +98,10 @@ public final class BlockWriteLedger {
     }
   }
 
-  /** Returns the lowest sequence numbers that are valid for a read starting now. */
+  /**
+   * Returns, for each sector, the oldest write (by sequence number) that a read may return if it
+   * starts now.
+   */
   public Floor floor(int first, int count) {
     long[] numbers = new long[count * SECTORS];
     for (int i = 0; i < numbers.length; i++) {

@@ -24,7 +24,7 @@ public abstract class FailoverTestClient implements AutoCloseable {
    */
   private static final long LONG_VISIT_MILLIS = 5_000;
 
-  /** The nodes that the client visits. */
+  /** The nodes to which the client can connect. */
   protected final SoakNodeConnections nodes;
 
   private final Env env;
@@ -57,7 +57,10 @@ public abstract class FailoverTestClient implements AutoCloseable {
         });
   }
 
-  /** A connection, or its equivalent, to one incarnation of a node. */
+  /**
+   * The test client's connection to a node, or whatever serves as a connection. Each connection
+   * belongs to a single incarnation of the node.
+   */
   public interface Visit extends AutoCloseable {
     /**
      * Runs the client's workload. Returns false if the node failed, and true if the work is

@@ -158,8 +158,8 @@ final class SoakFaultInjector {
 
   /**
    * Kills a disk server and restarts it after all nodes have stopped using the disk. During the
-   * outage, the nodes may also lose their ZooKeeper connection and stop the array. A stopped array
-   * waits for all its disks.
+   * outage, the nodes may also lose their ZooKeeper connection and stop the array. An array that
+   * has stopped does not start again until all its disks are back.
    */
   private void fail(int node, int disk) throws IOException, InterruptedException {
     awaitRecovery();

@@ -59,7 +59,10 @@ public final class SoakWriteClient extends FailoverTestClient {
     private final SplittableGenerator chance;
     private final long end;
 
-    /** The pause between two requests. One connection in four has no pause. */
+    /**
+     * The pause between two requests, in milliseconds. The pause is zero for a random quarter of
+     * the connections.
+     */
     private final int restMillis;
 
     private volatile boolean failed;
@@ -88,8 +91,8 @@ public final class SoakWriteClient extends FailoverTestClient {
     }
 
     /**
-     * Writes random blocks. Each thread has its own stripes, so only one write of a block is in
-     * flight at a time.
+     * Writes random blocks. Each thread writes only its own stripes, so two writes to the same
+     * block are never in flight together.
      */
     private void write(int thread, SplittableGenerator ownChance) {
       int stripes = ledger.blocks() / BlockWriteLedger.STRIPE_BLOCKS / THREADS;

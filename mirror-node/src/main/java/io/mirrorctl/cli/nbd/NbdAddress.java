@@ -48,6 +48,6 @@ public sealed interface NbdAddress {
     };
   }
 
-  /** Converts this address to the type that has replaced it. */
+  /** Converts this address to an {@code Endpoint}, the type that replaces this deprecated one. */
   io.mirrorctl.net.Endpoint moved();
 }

@@ -56,7 +56,10 @@ public record CommandFailure(ExitCode code, String text) {
     return Strings.isNullOrEmpty(e.getMessage()) ? "" : ": " + e.getMessage();
   }
 
-  /** Adds advice to a message that has none. In all messages, advice follows a semicolon. */
+  /**
+   * Adds advice to a message that has none. By convention, the advice in an error message is the
+   * part after a semicolon.
+   */
   private static String withAdvice(DeviceException e) {
     String message = e.getMessage();
     if (message.contains(";")) {

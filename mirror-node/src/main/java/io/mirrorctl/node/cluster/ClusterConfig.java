@@ -168,7 +168,10 @@ public record ClusterConfig(
         paths);
   }
 
-  /** The settings that a copy can change, initialized with the values of this configuration. */
+  /**
+   * A mutable copy of some of this configuration's settings, from which a modified configuration is
+   * built.
+   */
   private final class Draft {
     Optional<Duration> sessionTimeout = sessionTimeout();
     Optional<String> fence = fence();

@@ -200,8 +200,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Waits until the disk requests of the node's first incarnation can no longer take effect. Call
-   * this method after the first incarnation has ended.
+   * Waits until no disk request from the node's first incarnation (period of cluster membership)
+   * can still take effect. Call this method after the first incarnation has ended.
    *
    * @throws IOException if disks have not responded after several seconds
    */
@@ -268,8 +268,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Adopts a new incarnation. If this membership is already being closed, closes the new
-   * incarnation instead and returns false.
+   * Makes a new incarnation of this node the current one. If this object is already being closed,
+   * this method closes the new incarnation instead and returns false.
    */
   private boolean admit(NodeIncarnationStarter.Joined next) {
     lock.lock();
@@ -491,7 +491,7 @@ public final class ClusterMembership implements Closeable {
     });
   }
 
-  /** A method of departing from the cluster. */
+  /** An action that takes this node out of the cluster. */
   private interface Departure {
     void from(ClusterNode node) throws IOException;
   }

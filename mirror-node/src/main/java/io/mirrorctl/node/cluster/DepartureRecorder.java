@@ -23,9 +23,10 @@ import java.util.function.UnaryOperator;
 
 /**
  * A recorder that stores when each node left the cluster and whether the node died. Operators need
- * the departure times and causes. A departed node may just be restarting, so its record also keeps
- * its number reserved. The methods block. A failure to record a departure is harmless: the node's
- * number is reassigned sooner, and the node is not reported as missing.
+ * the departure times and causes. The record also keeps the node's number reserved, because the
+ * node may just be restarting. The methods block. A failure to record a departure is harmless.
+ * Without a record, the node's number is merely reassigned sooner, and the node is not reported as
+ * missing.
  *
  * @param own the number of this node
  */

@@ -43,7 +43,8 @@ public record FencingReport(boolean required, List<String> nodes, List<String> u
   }
 
   /**
-   * Returns a warning if nodes that run the first release of mirrorctl might not wait for fencing.
+   * Returns a warning if fencing is required but some nodes run the first mirrorctl release and
+   * might not wait for it.
    */
   Optional<String> warning() {
     return required && !unknown.isEmpty()

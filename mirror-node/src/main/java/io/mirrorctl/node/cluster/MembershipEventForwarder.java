@@ -96,8 +96,8 @@ final class MembershipEventForwarder implements ClusterNode.Listener {
   }
 
   /**
-   * Returns the exception for a failed join. If unfenced dead nodes blocked the join, the message
-   * includes advice on how to proceed.
+   * Returns the exception for a failed join. If the join failed because dead nodes have not been
+   * fenced, the message tells the operator what to do.
    */
   IOException notJoined(IOException failure) {
     return unfenced.isEmpty()

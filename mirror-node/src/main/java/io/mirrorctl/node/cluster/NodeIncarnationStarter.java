@@ -50,8 +50,8 @@ final class NodeIncarnationStarter {
   private volatile int number;
 
   /**
-   * Whether this node may rejoin without asking the arbiter. The flag is false from the time that
-   * this node loses an arbitration until the arbiter lets it join again.
+   * Whether this node may rejoin without asking the arbiter. The flag is cleared when this node
+   * loses an arbitration, and is set again when the arbiter lets the node rejoin.
    */
   private boolean mayReturn = true;
 
@@ -198,8 +198,8 @@ final class NodeIncarnationStarter {
 
   /**
    * Leaves the cluster cleanly, so that this node is not declared dead. To fence a dead node, the
-   * other nodes look up its name by its node number. This node's number may have been reassigned,
-   * so they could fence the wrong node.
+   * other nodes look up its name by its node number. If this node's number has been reassigned,
+   * that lookup would make them fence the wrong node.
    */
   private void leaveImmediately(ClusterNode node) {
     try (var _ = ClusterLeaveTimeoutWatchdog.start(node, config.node(), env)) {

@@ -61,8 +61,8 @@ final class NodeNameCache {
   }
 
   /**
-   * Reads the current name of a node in the cluster's view. A fresh name ensures that an action on
-   * the named node cannot hit a different node. This method blocks.
+   * Reads the current name of a cluster member from the store. The cache is bypassed, because an
+   * outdated name could direct an action at the wrong node. This method blocks.
    *
    * @throws IOException if the name cannot be read
    */

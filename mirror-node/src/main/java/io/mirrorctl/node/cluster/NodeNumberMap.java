@@ -10,10 +10,10 @@ import java.util.TreeMap;
 
 /**
  * The mapping between node names and node numbers. Operators use the names, and the stored records
- * use the numbers. The mapping is kept in a single entry, so that two nodes cannot get the same
- * number and one name cannot get two numbers; see docs/reference/formats.md. A name keeps its
- * number as long as unassigned numbers remain. Once all numbers are assigned, {@link
- * NodeNumberReusePolicy} decides which numbers may be reassigned.
+ * use the numbers. The whole mapping is stored in a single entry; see docs/reference/formats.md.
+ * Using one entry prevents two nodes from getting the same number, and one name from getting two
+ * numbers. No number is taken away from its node while there are still free numbers. Once all
+ * numbers are assigned, {@link NodeNumberReusePolicy} decides which numbers may be reassigned.
  *
  * @param names the names by number
  */

@@ -9,6 +9,9 @@ package io.mirrorctl.node.cluster;
  * @param lost true if the node died and is expected to return, false if the node left
  */
 public record OfflineNode(String name, int number, long sinceMillis, boolean lost) {
-  /** The path of the store entry that changes when a node is recorded as lost or is forgotten. */
+  /**
+   * The path of the store entry that changes whenever the cluster records a node as lost or forgets
+   * a node.
+   */
   public static final String STORE_PATH = NodeLastSeenTimes.PATH;
 }

@@ -19,12 +19,13 @@ import java.util.function.IntFunction;
  * node's name. Exit status 0 means that this node wins the arbitration, and any other outcome means
  * that this node loses.
  *
- * <p>When nodes were lost, {@code MIRRORCTL_QUESTION} has the value "stay". For the question
- * "stay", three variables list the nodes. {@code MIRRORCTL_DEAD} lists the nodes that died. {@code
- * MIRRORCTL_ACCUSED} lists the nodes that others cannot reach. {@code MIRRORCTL_NODES} lists the
- * remaining nodes. The node names in each list are separated by spaces. {@code MIRRORCTL_EPOCH} is
- * the same on all nodes that are asked about the same incident. When this node has lost an
- * arbitration and wants to rejoin, {@code MIRRORCTL_QUESTION} has the value "return".
+ * <p>After other nodes were lost, the command decides whether this node keeps running, and {@code
+ * MIRRORCTL_QUESTION} is set to "stay". Three more variables then describe the state of the
+ * cluster. {@code MIRRORCTL_DEAD} lists the nodes that died. {@code MIRRORCTL_ACCUSED} lists the
+ * nodes that others cannot reach. {@code MIRRORCTL_NODES} lists the remaining nodes. The node names
+ * in each list are separated by spaces. {@code MIRRORCTL_EPOCH} is the same on all nodes that are
+ * asked about the same incident. When this node has lost an arbitration and wants to rejoin, {@code
+ * MIRRORCTL_QUESTION} is set to "return".
  */
 final class ShellCommandArbiter implements Arbiter {
   private static final System.Logger LOG = System.getLogger(ShellCommandArbiter.class.getName());

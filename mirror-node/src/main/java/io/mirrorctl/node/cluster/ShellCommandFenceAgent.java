@@ -13,11 +13,12 @@ import java.util.concurrent.Executor;
 import java.util.function.IntFunction;
 
 /**
- * A fence agent that runs a shell command. The environment identifies the victim in {@code
- * MIRRORCTL_NODE} (its name), {@code MIRRORCTL_NODE_NUMBER} and {@code MIRRORCTL_INCARNATION}.
- * {@code MIRRORCTL_BY} names the node that runs the command. {@code MIRRORCTL_NODE} equals {@code
- * MIRRORCTL_BY} when a node fences its own earlier incarnation. The command must exit with status 0
- * if the victim can no longer write, and with another status if the victim might still write.
+ * A fence agent that runs a shell command. The environment variables {@code MIRRORCTL_NODE} (the
+ * name), {@code MIRRORCTL_NODE_NUMBER} and {@code MIRRORCTL_INCARNATION} identify the node to
+ * fence. {@code MIRRORCTL_BY} names the node that runs the command. A node may also fence its own
+ * earlier incarnation, in which case {@code MIRRORCTL_NODE} equals {@code MIRRORCTL_BY}. The
+ * command must exit with status 0 if, and only if, it is certain that the fenced node can no longer
+ * write.
  */
 final class ShellCommandFenceAgent implements FenceAgent {
   private static final System.Logger LOG = System.getLogger(ShellCommandFenceAgent.class.getName());

@@ -30,8 +30,8 @@ public record ArraySummary(
     @JsonInclude(JsonInclude.Include.ALWAYS) Optional<SyncState> sync,
     @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<String> namesake) {
   /**
-   * The states in which this node's clients cannot use an array. The set omits the state {@code
-   * waiting}, because an array in that state has no members.
+   * The states in which this node's clients cannot use an array. The state {@code waiting} is not
+   * included, because a waiting array has no members.
    */
   private static final ImmutableSet<String> OUT_OF_USE =
       ImmutableSet.of("failed", "halted", "path-lost");
@@ -57,7 +57,7 @@ public record ArraySummary(
     return raidDisks > 0 && inSync == raidDisks && !OUT_OF_USE.contains(state);
   }
 
-  /** Returns a copy without the fields that clients of the first release do not know. */
+  /** Returns a copy for clients of the first release, without the fields that were added later. */
   public ArraySummary withoutSetName() {
     return new ArraySummary(
         name,

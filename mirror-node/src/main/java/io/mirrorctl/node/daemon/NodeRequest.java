@@ -38,8 +38,8 @@ import java.util.Set;
 public sealed interface NodeRequest<A> {
 
   /**
-   * A request that changes nothing. {@code mirrorctl why} does not list a query as a running
-   * command, even if the query waits.
+   * A request that changes nothing. The output of {@code mirrorctl why} omits queries from its list
+   * of running commands, even if they are waiting.
    */
   sealed interface Query<A> extends NodeRequest<A> {}
 

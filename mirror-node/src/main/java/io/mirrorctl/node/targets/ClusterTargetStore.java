@@ -22,8 +22,8 @@ import java.util.UUID;
 
 /**
  * The store for a cluster's targets. The targets are kept in records that all nodes share; see
- * docs/reference/formats.md. Any node may read the records. A head may change a target only if it
- * is the target's only head or holds the {@link TargetChangeLock}.
+ * docs/reference/formats.md. Any node may read the records. To change a target, a head must hold
+ * the {@link TargetChangeLock}, unless no other head serves that target.
  */
 public final class ClusterTargetStore implements TargetStore {
   private static final String HEAD = "head";
@@ -272,8 +272,8 @@ public final class ClusterTargetStore implements TargetStore {
   }
 
   /**
-   * Removes the entry of a head that is down, unless the head has returned. No other node may
-   * remove the entry concurrently.
+   * Removes the registration of a head that is down, unless that head has come back in the
+   * meantime. The caller must ensure that no other node removes the registration at the same time.
    */
   void forget(IscsiHeadRegistration gone) throws IOException {
     var record =
@@ -294,7 +294,8 @@ public final class ClusterTargetStore implements TargetStore {
   }
 
   /**
-   * A cluster record that no other node writes, because this node holds a lock.
+   * A record in the cluster that only this node writes, because it holds the lock that protects the
+   * record.
    *
    * <p>Threading: one thread at a time.
    */
@@ -353,9 +354,9 @@ public final class ClusterTargetStore implements TargetStore {
     }
 
     /**
-     * Prepares for a change to the record. This method reads the record's version if the cached
-     * version may be out of date. After this call, the cached version counts as stale until a
-     * change succeeds.
+     * Prepares for a change to the record. This method reads the record's version from the store if
+     * the cached version may be out of date. After this call, the cached version counts as stale
+     * until a change succeeds.
      */
     private void prepareChange() throws IOException {
       if (!known) {

@@ -125,7 +125,10 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
     return now == null ? failed : Optional.of(explainIfInReserve(now.status()));
   }
 
-  /** Adds an explanation to the status if the interlink connects two other heads. */
+  /**
+   * Adds an explanation to the status if this head has no interlink because two other heads already
+   * use it. The interlink connects only two heads.
+   */
   private InterlinkStatus explainIfInReserve(InterlinkStatus status) {
     IscsiHeadsSnapshot now = heads.get();
     if (status.up() || !now.isInReserve(group)) {

@@ -184,8 +184,8 @@ public final class IscsiHaAdminOperations {
   }
 
   /**
-   * Removes the given head as the preferred master of all LUNs. Each affected LUN prefers its
-   * current master instead.
+   * Ensures that no LUN has the given head as its preferred master. For each LUN that preferred
+   * this head, the current master becomes the preferred one.
    */
   void clearPreference(IscsiHeadRegistration gone) throws CommandException {
     Map<String, String> reasons =
@@ -202,8 +202,8 @@ public final class IscsiHaAdminOperations {
   }
 
   /**
-   * Removes the preference for a head. If that head is still recorded as the LUN's master,
-   * whichever head succeeds it becomes the preferred head.
+   * Returns an assignment in which the given head is no longer the LUN's preferred master. If that
+   * head is still recorded as the master, the next master becomes the preferred one.
    */
   static LunMasterAssignment without(LunMasterAssignment roles, int group) {
     return roles.preferred().equals(Optional.of(group))

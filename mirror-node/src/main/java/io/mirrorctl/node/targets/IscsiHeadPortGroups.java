@@ -101,10 +101,10 @@ final class IscsiHeadPortGroups implements PortGroups {
   }
 
   /**
-   * Returns whether a non-master head can serve the LUN in the way that the target's mode requires.
+   * Returns whether a head other than the master can serve the LUN in the target's multipath mode.
    *
-   * @param linked whether the interlink is up. If this head is not connected to the interlink, it
-   *     cannot know the link's state and assumes that the link is up
+   * @param linked whether the interlink is up; a head that is not part of the interlink cannot know
+   *     its state, and assumes that it is up
    */
   private boolean serves(
       IscsiHeadsSnapshot.Head head,

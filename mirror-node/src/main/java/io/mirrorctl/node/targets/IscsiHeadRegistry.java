@@ -27,8 +27,8 @@ final class IscsiHeadRegistry {
   }
 
   /**
-   * Returns the current snapshot of the heads. The same object is returned as long as nothing has
-   * changed, because each SCSI command checks for changes.
+   * Returns the current snapshot of the heads. Every SCSI command checks whether the heads have
+   * changed, so this method returns the same object until they do.
    */
   IscsiHeadsSnapshot heads() {
     return heads;

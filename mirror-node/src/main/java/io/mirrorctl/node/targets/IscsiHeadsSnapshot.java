@@ -90,8 +90,8 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Returns whether the interlink connects two other heads, so that the given head cannot be
-   * reached through the interlink.
+   * Returns whether the given head is in reserve. A head is in reserve if it has no interlink
+   * because two other heads already form the linked pair.
    */
   boolean isInReserve(int group) {
     return linked().size() == 2 && !isLinked(group);
@@ -148,8 +148,8 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Returns the head that is recorded as a LUN's master. Returns empty unless the recorded
-   * incarnation of that head is still up and is using the array.
+   * Returns the head that is recorded as a LUN's master. Returns empty if that head is down, has
+   * rejoined since it was recorded, or is not using the array.
    */
   Optional<Head> master(LunMasterAssignment roles, UUID array) {
     return roles
@@ -158,7 +158,10 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
             eligible(master.group(), array).filter(head -> head.asMaster().equals(master)));
   }
 
-  /** Returns whether this node has not yet seen the registration entry of a LUN's master. */
+  /**
+   * Returns whether a LUN's master has joined so recently that this node has not seen its
+   * registration yet.
+   */
   boolean isMasterNew(LunMasterAssignment roles) {
     return roles
         .master()
@@ -170,8 +173,8 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Chooses a new master for a LUN that has none. This method chooses the preferred head if it is
-   * eligible, and the first candidate if it is not.
+   * Chooses a new master for a LUN that has none. The LUN's preferred head is chosen if it is
+   * eligible; otherwise, the best of the remaining heads is chosen.
    *
    * @param byLink whether the other heads can reach the master only through an interlink
    */

@@ -42,7 +42,7 @@ public record IscsiHeadsStatus(
   }
 
   /**
-   * A component of this node's head.
+   * The status of one component of this node's head.
    *
    * @param state the component's state, which is {@code waiting} until the preceding components
    *     have started

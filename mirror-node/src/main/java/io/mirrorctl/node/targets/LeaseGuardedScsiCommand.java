@@ -9,9 +9,10 @@ import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A SCSI command that returns its result only if this node's lease as the head is still valid.
- * After the lease has expired, another node may be the head and may have changed reservations and
- * blocks. If the lease has expired, the session is ended and the result is discarded.
+ * A SCSI command that returns its result only if this node still has a valid lease to serve the
+ * target. Once the lease has expired, another node may have taken over the target and changed its
+ * reservations and data. If the lease has expired, the session is ended and the result is
+ * discarded.
  */
 record LeaseGuardedScsiCommand(ScsiCommand command, BooleanSupplier isHead, Runnable end)
     implements ScsiCommand {

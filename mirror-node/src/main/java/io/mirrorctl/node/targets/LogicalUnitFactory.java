@@ -135,10 +135,10 @@ record LogicalUnitFactory(
   }
 
   /**
-   * Releases an array after it has been unmapped and its logical unit has been closed. With a
-   * single head, other clients may write to the array immediately. With several heads, each head
-   * allows NBD writes again once it has unmapped the LUN itself. The LUN record remains until all
-   * heads have unmapped the LUN.
+   * Releases an array after it has been unmapped and its logical unit has been closed. If only one
+   * head served the LUN, other clients may write to the array immediately. If several heads served
+   * the LUN, each head allows NBD writes again as soon as its own unmapping is done. The LUN record
+   * remains until all heads have unmapped the LUN.
    */
   void release(TargetRecord.Lun lun) throws IOException {
     UUID array = lun.arrayUuid();

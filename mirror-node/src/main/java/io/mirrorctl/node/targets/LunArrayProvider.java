@@ -99,6 +99,6 @@ public interface LunArrayProvider {
    */
   void keepAtomicWrites(UUID array, boolean keeps, boolean force) throws IOException;
 
-  /** Lets newly connecting NBD clients write to the array again, which reverses {@link #claim}. */
+  /** Undoes {@link #claim}, so that NBD clients that connect from now on can write to the array. */
   void release(UUID array);
 }

@@ -57,8 +57,8 @@ public record LunLabel(
 
   /**
    * Returns the label that remains after the LUN is unmapped. The owner field is set to "nobody",
-   * as earlier releases require. The name of the last owner is appended to the target field.
-   * Earlier releases ignore the target field of an unmapped label.
+   * as earlier releases require. The name of the last owner is kept at the end of the target field,
+   * which earlier releases ignore in an unmapped label.
    */
   LunLabel unmapped() {
     return isUnmapped()
@@ -89,8 +89,8 @@ public record LunLabel(
   }
 
   /**
-   * Encodes the block sizes and the stale flag as attribute bits. The block sizes and the flag are
-   * not part of the label's text, because earlier releases would then reject the label.
+   * Encodes the block sizes and the stale flag as attribute bits. These values are stored outside
+   * the label's text, because earlier releases would reject a label whose text included them.
    */
   public int attributes() {
     int sizes =

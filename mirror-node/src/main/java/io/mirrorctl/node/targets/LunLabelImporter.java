@@ -161,8 +161,8 @@ final class LunLabelImporter {
   }
 
   /**
-   * Restores the label after {@code target map} has failed, so that a retry makes the same
-   * decisions.
+   * Restores the LUN label on the disks after {@code target map} has failed, so that a retry starts
+   * from the same state.
    */
   void restore() throws IOException {
     Optional<LunLabelStore.LabelStorage> place = source.arrays().cards().of(array);

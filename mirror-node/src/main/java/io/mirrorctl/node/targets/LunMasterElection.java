@@ -17,9 +17,9 @@ import java.util.function.UnaryOperator;
 
 /**
  * The component that ensures that each LUN has a master. The LUN record alone determines which head
- * is the master. Two conditions must hold before the record changes. First, all commands that were
- * admitted under the old record must have completed on every head. Second, the unfinished work of
- * any dead head must have been taken over.
+ * is the master. A new master can be recorded only when two conditions hold. First, every head must
+ * have finished the commands that it admitted under the old LUN record. Second, if a head has died,
+ * a surviving head must have taken over its unfinished work.
  *
  * <p>Threading: one thread calls {@link #checkMasters}, and any thread may call the other methods.
  */
@@ -27,8 +27,9 @@ final class LunMasterElection {
   private static final System.Logger LOG = System.getLogger(LunMasterElection.class.getName());
 
   /**
-   * How long a head waits after it becomes available again before it takes a LUN back. A head takes
-   * a LUN back only from a less suitable master.
+   * How long a head must be available again before it takes back the master role for a LUN. A head
+   * takes the role back only if it is the preferred head, or if the current master has no
+   * interlink.
    */
   static final Duration FAILBACK_DELAY = Duration.ofSeconds(30);
 
@@ -77,9 +78,9 @@ final class LunMasterElection {
   }
 
   /**
-   * Suppresses failback to this head for all LUNs that currently have another master. Failback is
-   * allowed again after this head's next outage. This method waits for any attempt to become a
-   * master that is in progress.
+   * Stops this head from automatically taking back the LUNs that currently have another master
+   * (failback). Failback is allowed again after this head's next outage. If this head is already
+   * trying to become a master, this method waits for that attempt to finish.
    */
   void abstain() {
     elections.values().forEach(LunElection::abstain);
@@ -87,16 +88,16 @@ final class LunMasterElection {
   }
 
   /**
-   * The failback state of this head, which determines whether it may take a LUN back from a working
-   * master. Times are ticker readings.
+   * The failback state of this head, which determines whether it may become a LUN's master again
+   * while the current master is healthy. Times are ticker readings.
    */
   private sealed interface Candidacy {
     /** This head cannot be the master, for example because it does not have the array in use. */
     record Unavailable() implements Candidacy {}
 
     /**
-     * The state of a head that is unavailable and will not take the LUN back when it returns. The
-     * state changes to {@link Settled} when the head becomes available.
+     * This head is unavailable, and will not try to become the LUN's master again when it returns.
+     * The state changes to {@link Settled} when the head becomes available.
      */
     record Abstained() implements Candidacy {}
 
@@ -107,10 +108,10 @@ final class LunMasterElection {
     record Returning(long availableSince) implements Candidacy {}
 
     /**
-     * The state in which this head does not attempt a failback. Either failback was suppressed, or
-     * this head has already served as the master since becoming available. If another head is the
-     * master, this head assumes that the other head was chosen on purpose. This head reconsiders a
-     * failback when it becomes the LUN's preferred head.
+     * The state in which this head does not try to take the master role back (failback). Either
+     * failback was suppressed, or this head has already been the master since it became available.
+     * If another head is the master, this head assumes that the other head was chosen on purpose.
+     * This head may try a failback again if it is made the LUN's preferred head.
      */
     record Settled(long availableSince) implements Candidacy {}
   }
@@ -133,8 +134,8 @@ final class LunMasterElection {
     private Leadership leadership = new Leadership.Led();
 
     /**
-     * Whether this head was the LUN's preferred head at the last check. If the preferred head has
-     * changed since the last check, the operator may have chosen a new one.
+     * Whether this head was the LUN's preferred head at the last check. The flag lets this head
+     * notice when it becomes the preferred head, for example because the operator has chosen it.
      */
     private boolean preferred;
 
@@ -154,7 +155,11 @@ final class LunMasterElection {
           };
     }
 
-    /** Returns the next failback state of this head while it is eligible to be the master. */
+    /**
+     * Returns this head's next failback state, given that the head is currently able to be the
+     * master. The failback state determines whether this head may take the LUN back from a working
+     * master.
+     */
     private Candidacy whileAvailable(long time, boolean isMaster, boolean newlyPreferred) {
       long since =
           switch (candidacy) {

@@ -111,7 +111,9 @@ final class MapLunOperation {
     }
   }
 
-  /** Returns a free LUN number that no host can still associate with another array. */
+  /**
+   * Returns a free LUN number, avoiding numbers that a host may still associate with another array.
+   */
   private int number(ReleasedLunNumbers numbers, LunLabelImporter origin, List<String> connected)
       throws CommandException {
     int number;
@@ -141,8 +143,8 @@ final class MapLunOperation {
   }
 
   /**
-   * Returns the array's former LUN number, which hosts still associate with the array. Throws if
-   * another array now has that number, because the operator must resolve the conflict.
+   * Returns the array's former LUN number, which hosts still associate with the array. Throws an
+   * exception if another array now has that number, a conflict that only the operator can resolve.
    */
   private int requireFormerNumberFree(int number) throws CommandException {
     if (record.lun(number).isPresent()) {

@@ -196,8 +196,8 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /**
-   * Waits until a LUN is ready. The LUN's array may first need a short takeover of a dead node's
-   * work.
+   * Waits until a LUN is ready. The wait covers the short time in which the LUN's array may still
+   * need a takeover of a dead node's work.
    */
   private void awaitReady(LogicalUnitFactory.Unit lun) throws IOException {
     long until = env.ticker().read() + TAKEOVER_TIMEOUT.toNanos();
@@ -227,8 +227,8 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /**
-   * Returns the initiators that depend on this head to reach a LUN's array, although they are
-   * logged in to other heads.
+   * Returns the initiators that are logged in to other heads but can reach a LUN's array only
+   * through this head.
    */
   List<String> dependents(TargetRecord target, UUID array) {
     boolean isAlone =

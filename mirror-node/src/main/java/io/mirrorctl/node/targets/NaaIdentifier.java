@@ -9,9 +9,9 @@ import java.util.UUID;
  * every restart. The identifier is a locally assigned (type 3) NAA identifier, derived from the
  * array's UUID.
  *
- * <p>Windows failover cluster validation expects type 6, which requires a company ID from the IEEE.
- * Adding a second identifier of type 6 would rename the disks on Linux hosts, because udev prefers
- * type 6.
+ * <p>The validation of a Windows failover cluster expects a type 6 NAA identifier, which requires a
+ * company ID from the IEEE. Linux udev prefers type 6 when it names disks, so adding a second
+ * identifier of that type would change the existing names.
  */
 final class NaaIdentifier {
   private static final long LOCALLY_ASSIGNED = 3L << 60;

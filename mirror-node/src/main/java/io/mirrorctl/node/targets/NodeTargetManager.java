@@ -48,8 +48,8 @@ public final class NodeTargetManager implements Closeable {
 
   /**
    * A listener for initiator events that operators should know about. Each event has an initiator
-   * name and a message. The message is worded to follow the initiator's name in a sentence. When
-   * many events are summarized in one report, a count such as "8 more" takes the place of the
+   * name and a message. The initiator's name followed by the message forms a complete sentence.
+   * When many events are summarized in one report, a count such as "8 more" takes the place of the
    * initiator's name.
    *
    * <p>Threading: called on any thread, and must not block.
@@ -320,7 +320,8 @@ public final class NodeTargetManager implements Closeable {
 
   /**
    * Makes an array read-only for this node's NBD clients if any node exports the array as a LUN.
-   * For a target that only this node serves, each logical unit makes its own array read-only.
+   * Targets that only this node serves are skipped, because their logical units protect the arrays
+   * themselves.
    */
   private void claim() {
     var luns = new HashSet<UUID>();

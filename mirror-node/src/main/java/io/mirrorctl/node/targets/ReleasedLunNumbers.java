@@ -88,7 +88,10 @@ record ReleasedLunNumbers(ImmutableList<Former> former) {
     return former.stream().anyMatch(one -> one.number() == number);
   }
 
-  /** Returns the connected initiators that may still have another array open under this number. */
+  /**
+   * Returns the connected initiators that may still associate this LUN number with a different
+   * array.
+   */
   ImmutableSet<String> users(int number, UUID array, Collection<String> connected) {
     return former.stream()
         .filter(one -> one.number() == number && !one.array().equals(array))
@@ -118,7 +121,7 @@ record ReleasedLunNumbers(ImmutableList<Former> former) {
             .collect(toImmutableList()));
   }
 
-  /** Returns a copy without the number, which is in use by a LUN again. */
+  /** Returns a copy without the given LUN number, because that number has been assigned again. */
   ReleasedLunNumbers withReused(int number) {
     return new ReleasedLunNumbers(
         former.stream().filter(one -> one.number() != number).collect(toImmutableList()));

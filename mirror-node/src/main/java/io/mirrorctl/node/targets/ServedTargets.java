@@ -16,9 +16,10 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A set of targets that this node presents to initiators, with their logical units. A set contains
- * only one kind of target: either targets with a {@link IscsiTargetMultipathMode}, which several
- * heads serve together, or targets that one node serves at a time.
+ * A set of targets that this node presents to initiators, with their logical units. A set holds
+ * either multi-head targets or failover targets, never both. A multi-head target has an {@link
+ * IscsiTargetMultipathMode}, and several nodes serve it concurrently. A failover target is served
+ * by one node at a time.
  *
  * <p>Threading: one thread at a time modifies the set, and any thread may read it.
  */
@@ -107,9 +108,10 @@ final class ServedTargets {
   }
 
   /**
-   * Updates this set so that it serves exactly the given targets. A set holds either multi-head
-   * targets, which have an {@link IscsiTargetMultipathMode}, or targets without a mode. This method
-   * ignores targets whose kind does not match the set.
+   * Updates this set so that it serves exactly the given targets. Each set serves only one kind of
+   * target: multi-head targets, which have an {@link IscsiTargetMultipathMode}, or failover
+   * targets, which have none. A multi-head set ignores any failover targets in the list, and vice
+   * versa.
    */
   void follow(List<TargetRecord> records) throws IOException {
     Map<String, TargetRecord> wanted = new LinkedHashMap<>();

@@ -37,8 +37,8 @@ final class TargetChangeLock implements Closeable {
   private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
 
   /**
-   * How long a target change waits for another change on this node to finish. The timeout for
-   * waiting on another node's change has the same length.
+   * How long a change to a target waits for another change on this node to finish. The same limit
+   * applies to waiting for a change on another node.
    */
   private static final Duration LOCAL_LOCK_TIMEOUT = Duration.ofSeconds(60);
 
@@ -49,7 +49,8 @@ final class TargetChangeLock implements Closeable {
   private final Env env;
 
   /**
-   * Held by the thread that uses {@link #turn}. Must be acquired before {@link #knownLockGuard}.
+   * The local lock that a thread holds while it uses the cluster lock {@link #turn}. A thread that
+   * also needs {@link #knownLockGuard} must acquire this lock first.
    */
   private final ReentrantLock changing = new ReentrantLock(true);
 
@@ -79,7 +80,10 @@ final class TargetChangeLock implements Closeable {
     this.known = lockspace.lock("targets-known", _ -> scheduleAcknowledgement());
   }
 
-  /** Registers this head, so that other heads wait until it has applied their changes. */
+  /**
+   * Registers this head for target changes. From now on, another head that changes a target waits
+   * until this head has applied the change too.
+   */
   void begin() throws IOException {
     knownLockGuard.lock();
     try {
@@ -185,7 +189,7 @@ final class TargetChangeLock implements Closeable {
 
   /**
    * Converts the lock to a weaker mode, so that other heads can continue. The conversion takes
-   * effect even if the wait for it fails.
+   * effect even if this method throws an exception while waiting for it.
    */
   private static void downConvert(Lock lock, LockMode mode) throws IOException {
     var _ = Await.answer(lock.convert(mode), "ending a change of targets");
@@ -245,8 +249,8 @@ final class TargetChangeLock implements Closeable {
   }
 
   /**
-   * Stops applying the changes of other heads. After this call, any other head that changes a
-   * target has to wait until this lock is closed.
+   * Stops applying the target changes that other heads make. After this call, another head that
+   * changes a target is blocked until this head calls {@code close}.
    */
   void end() {
     closed = true;

@@ -59,9 +59,9 @@ public final class TargetConfigApplier {
 
   /**
    * Finds the configured targets that {@link #applyOnce} must skip. A target is skipped if this
-   * node and another head configure it differently. However, a target is not skipped if its
-   * configuration entry has been edited since this node's previous start. If conflicting entries
-   * were applied, the boot order of the nodes would decide which configuration file takes effect.
+   * node and another head configure it differently. Without this check, the order in which the
+   * nodes boot would decide whose configuration takes effect. As an exception, a target is applied
+   * if its entry in the configuration file has been edited since this node last started.
    */
   public synchronized void compareWithOtherHeads(ClusterTargetStore shared) throws IOException {
     if (!wanted.isEmpty()) {
@@ -92,8 +92,9 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Keeps the targets unchanged, because another head has been serving them. Logs a warning for
-   * each target that differs from the configuration file.
+   * Leaves the targets as they are instead of applying the configuration file, because another head
+   * is already serving them. Logs a warning for each target that differs from the configuration
+   * file.
    */
   public synchronized void adoptRunning() {
     started = true;
@@ -111,7 +112,10 @@ public final class TargetConfigApplier {
     }
   }
 
-  /** Drops the pending LUNs that a successful operator command has superseded. */
+  /**
+   * Stops waiting to map configured LUNs that an operator's command has made obsolete, by mapping
+   * the same array or deleting the target.
+   */
   public void changed(TargetChangeRequest change) {
     if (change instanceof TargetChangeRequest.Map map) {
       pending.removeIf(lun -> lun.array().equals(map.array()));
@@ -211,8 +215,8 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Returns the previous LUN numbers of the arrays that are about to be mapped again. Reads the
-   * disks of each array.
+   * Returns the LUN number that each array had before, for the arrays that are about to be mapped
+   * again. This method reads from the disks of each array.
    */
   private Map<TargetChangeRequest.Map, Integer> formerNumbers(WantedTarget one) throws IOException {
     Map<TargetChangeRequest.Map, Integer> former = new LinkedHashMap<>();
@@ -294,9 +298,9 @@ public final class TargetConfigApplier {
 
   /**
    * Returns the command that maps the array at its previous LUN number. An array without a previous
-   * number is numbered by its position in the configured list. Numbering by list position does not
-   * depend on the order in which the arrays start. A node that has lost its state must assign the
-   * same LUN numbers as before.
+   * number is numbered by its position in the configured list. Using the list position gives each
+   * array the same number, no matter which array starts first. A node that has lost its state must
+   * assign the same LUN numbers as before.
    */
   private TargetChangeRequest.Map numbered(
       WantedTarget one, TargetChangeRequest.Map map, Map<TargetChangeRequest.Map, Integer> former)

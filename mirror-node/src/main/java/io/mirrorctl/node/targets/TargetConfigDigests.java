@@ -21,8 +21,8 @@ final class TargetConfigDigests {
   private TargetConfigDigests() {}
 
   /**
-   * Returns the targets that another node configures differently. A target is included only if its
-   * configuration entry on this node has not changed since the last start.
+   * Returns the targets that another node configures differently. A target is omitted if its entry
+   * in this node's configuration has changed since the last start.
    */
   static Set<String> disputed(ClusterTargetStore shared, String node, List<WantedTarget> entries)
       throws IOException {

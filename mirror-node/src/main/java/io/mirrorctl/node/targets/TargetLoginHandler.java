@@ -171,9 +171,9 @@ final class TargetLoginHandler implements IscsiTargetLookup {
   }
 
   /**
-   * A rate-limited reporter for one kind of incident, such as refused logins. Each initiator is
-   * named at most once a minute, and only a limited number of initiators are named. Once the limit
-   * on named initiators is reached, other initiators' incidents are only counted. The number of
+   * A rate-limited reporter for one kind of incident, such as refused logins. It reports an
+   * incident at most once a minute for each initiator, and only for a limited number of initiators.
+   * Incidents of any further initiators are counted but not reported individually. The number of
    * suppressed incidents is reported within a minute.
    *
    * <p>Threading: may be used from any thread.

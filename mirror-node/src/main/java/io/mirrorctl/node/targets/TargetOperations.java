@@ -175,9 +175,10 @@ public final class TargetOperations {
   }
 
   /**
-   * Returns the initiators that may be using the target: the {@link #connected} initiators and the
-   * initiators that are allowed by name. An allowed initiator counts even if it is not connected,
-   * because its host may have lost the connection only briefly.
+   * Returns the initiators that may be using the target. The result includes the {@link #connected}
+   * initiators and all initiators that the target's access list names. A listed initiator is
+   * included even if it is not connected, because its host may have lost the connection only
+   * briefly.
    */
   private List<String> users(ServedTarget target) {
     Stream<String> known =

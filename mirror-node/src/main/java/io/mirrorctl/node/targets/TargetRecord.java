@@ -94,9 +94,9 @@ public record TargetRecord(
     }
 
     /**
-     * Returns whether this LUN can be served from its array when the array is running under the
-     * given name. An array can run under two names, and an instance assembled with {@code
-     * --readonly} may have older data than the other instance.
+     * Returns whether this LUN can be served from the instance of its array that runs under the
+     * given name. The same array can run twice under different names. An instance that was
+     * assembled with {@code --readonly} may have older data than the other instance.
      */
     public boolean canBeServedFrom(String name, boolean assembledReadOnly) {
       return !assembledReadOnly || (readOnly && name.equals(array));

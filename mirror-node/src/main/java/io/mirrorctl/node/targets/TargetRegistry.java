@@ -43,9 +43,9 @@ public final class TargetRegistry {
   private volatile boolean isHead;
 
   /**
-   * A check that returns whether this node's lease is valid. The check uses the lease that the node
-   * held when it last served targets. The registry keeps the lease check after the targets are
-   * closed, because sessions and logins can outlive the targets.
+   * A check that returns whether this node's lease is valid. The check refers to the lease under
+   * which the node most recently served targets. The check is kept after the targets are closed,
+   * because sessions and logins may still be running.
    */
   private volatile BooleanSupplier hasLease = () -> true;
 
@@ -141,9 +141,8 @@ public final class TargetRegistry {
   }
 
   /**
-   * Returns whether this node's lease is valid. A valid lease guarantees that no other node has
-   * changed this node's targets. The guarantee covers the targets that this node serves now or
-   * served most recently.
+   * Returns whether this node's lease is valid. While the lease is valid, no other node can have
+   * changed the targets that this node serves or served most recently.
    */
   boolean hasLease() {
     return hasLease.getAsBoolean() && served().allMatch(ServedTargets::mayAnswer);

@@ -44,16 +44,19 @@ interface TargetStore extends Closeable {
   LunRecordStore lun(UUID array);
 
   /**
-   * Returns the sequence number of the last LUN label that this node used for the array. A node
-   * uses a label when it writes the label to the array's disks or adopts it from them. Labels with
-   * lower sequence numbers are obsolete, even after the array has been unmapped. Returns 0 if LUN
-   * records are not stored in LUN labels.
+   * Returns the sequence number of the array's LUN label that this node used last. This node uses a
+   * label either by writing it to the array's disks or by adopting one that it finds there. Any
+   * label with a lower number is obsolete, even if the array is no longer mapped as a LUN. Returns
+   * 0 if this store does not keep its LUN records in labels on the disks.
    */
   default long lastCard(UUID array) throws IOException {
     return 0;
   }
 
-  /** Stores the number that {@link #lastCard(UUID)} returns. */
+  /**
+   * Stores the sequence number of the last LUN label that this node used for the array; see {@link
+   * #lastCard(UUID)}.
+   */
   default void lastCard(UUID array, long number) throws IOException {}
 
   /** Removes the array's LUN record, including any reservations. */

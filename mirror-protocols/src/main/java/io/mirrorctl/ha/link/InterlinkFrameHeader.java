@@ -71,15 +71,15 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
     PULLED(2, 3, Form.PIECE),
     /** A notice that a data push has completed, or that a data pull has failed. */
     DONE(2, 4, Form.MESSAGE),
-    /** A frame type that no release sends and that the receiver ignores. */
+    /** An unused frame type: no release sends it, and receivers ignore it. */
     NOTICE(3, 1, Form.MESSAGE);
 
     private static final Map<Integer, Kind> BY_CODE =
         Arrays.stream(values()).collect(toUnmodifiableMap(kind -> kind.code, kind -> kind));
 
     /**
-     * The frame type's channel and number as one 16-bit value. The value matches the two header
-     * bytes when they are read together.
+     * The frame type's channel and number as one 16-bit value. Reading the header's channel and
+     * number bytes as a single little-endian value gives this code.
      */
     private final int code;
 
@@ -95,7 +95,10 @@ record InterlinkFrameHeader(Kind kind, boolean last, int length, long id) {
     }
   }
 
-  /** Returns the header of a message. The content may be shorter than the fixed payload size. */
+  /**
+   * Returns the frame header for a message. The header always declares the same payload size, even
+   * if the message needs fewer bytes.
+   */
   static InterlinkFrameHeader message(Kind kind, long id) {
     return new InterlinkFrameHeader(kind, false, MESSAGE_BYTES, id);
   }

@@ -15,10 +15,10 @@ import org.jspecify.annotations.Nullable;
 /**
  * The thread that reads frames from an interlink. The reader thread also submits the incoming
  * commands in groups, so that no other thread has to be woken. The reader does not wait for the
- * commands to complete, because waiting increased the number of system calls in measurements.
+ * commands to complete, because measurements showed that waiting causes more system calls.
  *
- * <p>A disk may block the reader thread while it submits commands. If the reader is blocked, {@link
- * #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
+ * <p>The reader thread can block on a disk while it is submitting commands. If the reader is
+ * blocked, {@link #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
  *
  * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link
  * #replaceIfBlocked}.
@@ -129,9 +129,9 @@ final class InterlinkFrameReader {
   }
 
   /**
-   * Submits a group of commands. This method never throws an exception, because another thread may
-   * have taken over as the reader. Only the current reader thread may report that reading has
-   * stopped.
+   * Submits a group of commands. This method never throws an exception, because an exception would
+   * signal that reading has stopped. Only the current reader thread may signal the end of reading,
+   * and another thread may have taken over as the reader during the submission.
    */
   private void submit(List<Consumer<Batch>> together) {
     try {

@@ -37,8 +37,8 @@ final class InterlinkSendQueue
   private static final int MAX_MESSAGES_WITH_REPLIES = 4 * MAX_MESSAGES;
 
   /**
-   * The maximum number of queued transfers. The limit allows one transfer for every buffer that
-   * either head can share with the other.
+   * The maximum number of queued transfers. The limit allows one transfer for each shared buffer of
+   * the two heads.
    */
   private static final int MAX_TRANSFERS = 2 * InterlinkSession.BUFFERS;
 

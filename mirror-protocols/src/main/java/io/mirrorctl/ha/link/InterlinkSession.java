@@ -41,7 +41,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   /** The number of buffers that each head can lend to the other at a time. */
   static final int BUFFERS = 256;
 
-  /** The maximum size of a lent buffer. */
+  /** The maximum size of a buffer that one head makes accessible to the other head. */
   static final int BUFFER_BYTES = AlignedBuffers.LARGEST;
 
   /**
@@ -297,9 +297,9 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   // ---- Age of messages
 
   /**
-   * Returns the number of the last ping received from the other head. If this head includes the
-   * number in a later message, the other head can compute an upper bound on that message's age; see
-   * {@link #nanosSince}.
+   * Returns the number of the last ping received from the other head. This head can quote the ping
+   * number in a message, so that the other head can tell how old the message is at most; see {@link
+   * #nanosSince}.
    */
   public long lastReceivedPing() {
     return lastReceivedPing;
@@ -364,8 +364,8 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Runs the session from link up to link down. Other threads read and notify the listener; this
-   * method returns when the link is down.
+   * Runs the session, and returns when the link is down. Reading messages and notifying the
+   * listener are left to other threads.
    */
   void run() {
     try {
@@ -387,9 +387,9 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Starts an operation that may block on a disk. The operation is submitted in one batch with all
-   * other operations that have just arrived. Batching applies only on the thread that calls the
-   * listener; on any other thread, the operation starts immediately.
+   * Starts an operation that may block on a disk. When called from a listener callback, this method
+   * batches the operation with the others that have just arrived. When called on any other thread,
+   * this method starts the operation immediately.
    *
    * @param start adds the operation to a batch, which is submitted afterwards; must not throw
    */

@@ -6,8 +6,9 @@ import io.mirrorctl.net.ProtocolViolation;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The send times of this head's pings. The send times show whether the other head is responsive.
- * They also give an upper bound on the age of a message from the other head.
+ * A record of the times at which this head sent its pings. These times show whether the other head
+ * answers promptly. They also let this head determine the maximum age of a message from the other
+ * head.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -21,8 +22,8 @@ final class PingTracker {
   private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /**
-   * The number of ping send times that are kept. The link times out before more than this many
-   * pings can be unanswered.
+   * The number of recent pings whose send times are kept. No more pings than this can be
+   * unanswered, because the link times out first.
    */
   private static final int KEPT = 16;
 
@@ -75,8 +76,8 @@ final class PingTracker {
   }
 
   /**
-   * Returns an upper bound on the time since the other head received the given ping. The bound also
-   * applies to anything that the other head did after receiving the ping.
+   * Returns an upper bound on the time since the other head received the given ping. Anything that
+   * the other head did after receiving the ping is at most this old too.
    *
    * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */

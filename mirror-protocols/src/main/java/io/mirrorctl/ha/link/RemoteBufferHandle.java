@@ -26,8 +26,8 @@ public interface RemoteBufferHandle {
   void end();
 
   /**
-   * A range of bytes in a buffer that one head has lent to the other. A region is encoded in 16
-   * bytes.
+   * A range of bytes in a buffer that one head has made accessible to the other head. A region is
+   * encoded in 16 bytes.
    *
    * @param buffer the number of the buffer
    * @param use a counter that increases each time this buffer number is lent; the counter prevents
@@ -48,7 +48,7 @@ public interface RemoteBufferHandle {
       return new Region(from.getInt(), from.getInt(), from.getInt(), from.getInt());
     }
 
-    /** Writes this range at the buffer's current position. */
+    /** Encodes this region's four fields into the given buffer at its current position. */
     public void write(ByteBuffer into) {
       into.putInt(buffer).putInt(use).putInt(offset).putInt(length);
     }

@@ -53,7 +53,7 @@ final class RemoteBufferRegistry {
   }
 
   /**
-   * Writes the remaining bytes of the data to a location in a lent buffer.
+   * Copies the remaining bytes of the data into a buffer that this head has lent to the other head.
    *
    * @return false if the buffer is no longer lent
    * @throws ProtocolViolation if the buffer was never lent, or was not lent for this access
@@ -63,16 +63,16 @@ final class RemoteBufferRegistry {
   }
 
   /**
-   * Copies a region of a buffer that this head has lent to the other head, and appends the data to
-   * {@code into}. The result and the exceptions are the same as for {@link #write}.
+   * Appends to {@code into} the data from one region of a buffer that this head has lent to the
+   * other head. The result and the exceptions are the same as for {@link #write}.
    */
   boolean read(Region from, ByteBuffer into) throws ProtocolViolation {
     return slot(from).copy(from, Access.READ, into);
   }
 
   /**
-   * Validates a region of a lent buffer that will be read later. The result and the exceptions are
-   * the same as for {@link #write}.
+   * Checks that a region of a buffer lent to the other head may be read, without reading it yet.
+   * The result and the exceptions are the same as for {@link #write}.
    */
   boolean isReadable(Region from) throws ProtocolViolation {
     return slot(from).holds(from, Access.READ);

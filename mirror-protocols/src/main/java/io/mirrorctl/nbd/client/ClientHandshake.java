@@ -127,8 +127,8 @@ final class ClientHandshake {
   }
 
   /**
-   * Requests the report about the server's host. Returns an empty string for servers of earlier
-   * releases, which send no report.
+   * Asks the server for its report about the host on which it runs. Returns an empty string for
+   * servers of earlier releases, which send no report.
    */
   String hostReport() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
@@ -197,7 +197,8 @@ final class ClientHandshake {
   }
 
   /**
-   * Instructs a server to terminate a session that another node has lost, and disconnects.
+   * Asks the server to terminate a session that another node has lost its connection to. This
+   * client then disconnects.
    *
    * @throws IOException unless the server that held the session confirms the termination
    */

@@ -24,11 +24,11 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * A group of connections that lead to one server and that the client opens and closes together.
+ * A group of connections to one server, which the client opens and closes together.
  *
- * <p>The connections end together because the loss of one connection may mean that the server has
- * restarted. Replies may still arrive on the other connections after a restart, but those replies
- * do not prove that the server has kept the data.
+ * <p>If one connection is lost, the client closes all of them, because the server may have
+ * restarted. After a restart, a reply that still arrives on another connection would not prove that
+ * the server has kept the data.
  *
  * <p>Threading: thread-safe.
  */

@@ -58,9 +58,9 @@ final class ClientSocket implements Closeable {
   private static final Keepalive URGENT_KEEPALIVE = new Keepalive(1, 1, 3);
 
   /**
-   * The timeout of one connection attempt. Within one attempt, the kernel retries an unresponsive
-   * host after 1, 3 and 7 seconds. Starting a new attempt reaches a recovered host sooner than
-   * waiting for the kernel's retries.
+   * The timeout of one connection attempt. If a host does not respond, the kernel retransmits the
+   * connection request after 1, 3 and 7 seconds. The timeout is short because a new attempt reaches
+   * a recovered host sooner than the kernel's next retransmission would.
    */
   private static final Duration ATTEMPT_TIMEOUT = Duration.ofSeconds(2);
 
@@ -387,8 +387,8 @@ final class ClientSocket implements Closeable {
   }
 
   /**
-   * Switches between urgent and default keepalive settings, which determine how quickly the kernel
-   * detects a dead host.
+   * Switches between aggressive and default TCP keepalive settings. The settings determine how
+   * quickly the kernel detects a dead host.
    */
   void probe(boolean urgently) {
     (urgently ? URGENT_KEEPALIVE : DEFAULT_KEEPALIVE).startOn(channel);

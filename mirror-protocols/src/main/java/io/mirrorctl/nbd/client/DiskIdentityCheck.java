@@ -37,10 +37,10 @@ final class DiskIdentityCheck {
   }
 
   /**
-   * Checks the disk's identity over a read-only connection. Connecting as a writer or as a node
-   * would leave state on the disk server, which could lock out the disk's rightful users. This
-   * method does nothing if the server keeps no state about its clients; {@link #check} then
-   * verifies the disk later.
+   * Checks the disk's identity over a read-only connection. Any other kind of connection (as a
+   * writer or as a node) would leave state on the disk server. State left by a mere check could
+   * lock out the legitimate users of the disk. If the server keeps no state about its clients, this
+   * method does nothing, and {@link #check} verifies the disk later.
    *
    * @throws IOException if a different disk is being served, or its identity cannot be determined
    */

@@ -82,8 +82,8 @@ final class DiskServerAdminClient implements DiskServerSessionRecovery {
   }
 
   /**
-   * Aborts the current session. The next session sends the pending fences to the server before any
-   * request.
+   * Aborts the current session. Before it sends any request, the next session tells the server
+   * which nodes still have to be fenced.
    */
   private void abortSession(String why) {
     // Do not use IoFailure.GONE, which would close the session cleanly. Data that the server has

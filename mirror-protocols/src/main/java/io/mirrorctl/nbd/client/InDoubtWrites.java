@@ -11,10 +11,10 @@ import java.util.concurrent.TimeUnit;
  */
 final class InDoubtWrites {
   /**
-   * The settling time for requests that were in flight when a connection broke. The settling time
-   * starts when the server responds again. After the settling time, the client assumes that the
-   * server has executed or dropped the requests. A stalled server reads the old requests as soon as
-   * the stall ends.
+   * How long a server might still execute requests that were in flight when their connection broke.
+   * The time is measured from the moment that the server responds again. Once this time has passed,
+   * the client assumes that the server has executed or dropped the old requests. The assumption is
+   * reasonable because a stalled server reads its backlog of requests as soon as it recovers.
    */
   private static final long SETTLE_NANOS = TimeUnit.SECONDS.toNanos(10);
 

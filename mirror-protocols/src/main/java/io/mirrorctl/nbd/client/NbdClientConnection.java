@@ -24,11 +24,11 @@ import java.util.function.Consumer;
 /**
  * A negotiated NBD connection that carries many concurrent requests.
  *
- * <p>Threading: the thread that submits a request normally also sends the request. If another
- * thread is already sending, the sending thread also sends the new request. The reader thread,
- * which is the thread that calls {@link #run}, reads the replies. A single request therefore costs
- * one hand-off between threads, and concurrent requests share system calls. The socket never
- * blocks; the reader thread sends any data that the socket does not accept immediately.
+ * <p>Threading: the thread that submits a request normally also sends it. If another thread is
+ * already sending, that thread sends the new request too. The thread that calls {@link #run}
+ * becomes the reader thread and reads the replies. A single request therefore costs one hand-off
+ * between threads, and concurrent requests share system calls. The socket never blocks; the reader
+ * thread sends any data that the socket does not accept immediately.
  *
  * <p>Locks: a thread holds {@code sendLock} when it writes to the socket. A thread acquires {@code
  * sendLock} before the lock of {@link PendingRequestTracker}. Neither lock is held across a
@@ -132,8 +132,8 @@ final class NbdClientConnection implements ReplyReader.Requests {
   }
 
   /**
-   * Takes ownership of a request. The connection either completes the request or leaves it among
-   * the {@link #orphans}.
+   * Takes ownership of a request. If the connection ends before it has completed the request,
+   * {@link #orphans} returns the request.
    *
    * @return false if this connection no longer accepts requests, in which case nothing was done
    */
@@ -224,8 +224,8 @@ final class NbdClientConnection implements ReplyReader.Requests {
   }
 
   /**
-   * Returns how much of the request timeout was left when the connection ended. The value applies
-   * only if the server's host was unresponsive when the connection ended.
+   * Returns how much of the request timeout was left when the connection ended. The value is
+   * meaningful only if the server's host was unresponsive at that time.
    */
   Duration timeLeft() {
     return timeLeft;

@@ -58,14 +58,14 @@ import org.jspecify.annotations.Nullable;
 public final class NbdDevice
     implements DiskServerHealthSource, VolatileCacheDevice, FenceableDevice {
   /**
-   * The maximum length of a block status request. The reply may cover only part of the range in any
-   * case.
+   * The maximum length of a block status request. The limit does no harm, because a server may
+   * always reply for only part of the requested range.
    */
   private static final long MAX_STATUS_BYTES = 1 << 30;
 
   /**
-   * The largest allocation unit of qcow2. A server that is backed by a disk image can quickly zero
-   * whole allocation units.
+   * The largest allocation unit (cluster size) of a qcow2 image. A server that exports a disk image
+   * can zero a range quickly if the range consists of whole allocation units.
    */
   private static final long LARGEST_UNIT = 2 << 20;
 

@@ -58,8 +58,8 @@ final class NbdRequest {
   private final Thread caller = Thread.currentThread();
 
   /**
-   * The check of the node's lease, which runs before the request is sent. The check applies only to
-   * a blocking request whose caller needs a valid lease.
+   * The check that the node's lease is still valid, which runs before the request is sent. The
+   * check is present only if the request is synchronous and its caller needs a lease to write.
    */
   private final Optional<LeaseCheckedWrite> change = LeaseCheckedWrite.current();
 
@@ -266,8 +266,9 @@ final class NbdRequest {
   }
 
   /**
-   * Adds an extent, unless the limit has been reached. A list that covers only the start of the
-   * range is sufficient.
+   * Adds an extent to the block status result, unless the result already has the maximum number of
+   * extents. Dropping later extents is harmless, because the result need not cover the whole
+   * requested range.
    */
   void addExtent(Extent extent) {
     int last = extents.size() - 1;

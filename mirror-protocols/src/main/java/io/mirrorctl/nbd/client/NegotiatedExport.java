@@ -100,9 +100,9 @@ record NegotiatedExport(
   }
 
   /**
-   * Returns whether discarded ranges can be made to read as zeroes. The protocol does not define
-   * the contents of a trimmed range, so the client zeroes the range instead. Support for trim shows
-   * that the server can deallocate storage.
+   * Returns whether discarded ranges can be made to read as zeroes. NBD does not guarantee that a
+   * trimmed range reads as zeroes, so the client discards a range by zeroing it. The server must
+   * still support trim, because that shows that it can deallocate storage.
    */
   boolean discardsToZeroes() {
     return has(NbdProtocolConstants.FLAG_SEND_TRIM)

@@ -176,7 +176,8 @@ public final class NonBlockingNbdConnection implements Closeable {
   }
 
   /**
-   * Checks the server's responsiveness. The owner calls this several times per second.
+   * Checks that the server is still responding. The code that drives this connection calls this
+   * method several times per second.
    *
    * @throws DeviceException of kind TIMEOUT if a request is overdue, or GONE if the host is down
    */

@@ -78,8 +78,8 @@ final class PendingRequestTracker {
   }
 
   /**
-   * Announces a request that will be added by {@link #addAnnounced}. Returns false if the
-   * connection no longer accepts requests.
+   * Registers the intent to queue a request, which the caller later passes to {@link
+   * #addAnnounced}. Returns false if the connection no longer accepts requests.
    */
   boolean announce() {
     lock.lock();

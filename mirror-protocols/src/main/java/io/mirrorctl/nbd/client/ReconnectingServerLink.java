@@ -254,8 +254,9 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Fails all requests permanently, and returns true. If a newer session may have resent the
-   * requests of the given lost session, this method does nothing and returns false.
+   * Fails all requests permanently after the given session was lost, and returns true. If the link
+   * has reconnected since, the requests may already have been resent, so this method does nothing
+   * and returns false.
    */
   boolean abandon(LostSession cut) {
     synchronized (this) {
@@ -274,8 +275,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Returns the storage ID that the server reported in the last session. The server of that session
-   * is known to be the correct server.
+   * Returns the storage ID that the server reported in the last session. The ID is known to come
+   * from the correct server.
    */
   Optional<UUID> storage() {
     synchronized (this) {
@@ -479,8 +480,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Returns the time at which the waiting requests must fail. Returns {@code withoutLimit} if the
-   * link is already failing all new requests.
+   * Returns the time at which the requests that are waiting for a reconnection must fail. Returns
+   * {@code withoutLimit} if the link is already failing all new requests.
    */
   private synchronized Deadline retryDeadline(Deadline withoutLimit) {
     return outage.failure() != null ? withoutLimit : outage.deadline();
@@ -507,7 +508,10 @@ final class ReconnectingServerLink {
     parked.reportFailures();
   }
 
-  /** Starts using a session. Returns false if the server must first fence another node. */
+  /**
+   * Starts using a session. Returns false, and discards the session, if the server has not yet been
+   * told about every node that it must fence.
+   */
   private boolean install(ClientSession next) {
     List<NbdRequest> waiting;
     boolean unwanted;
@@ -564,8 +568,8 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Allows the current session to accept requests, if there is a session. The session accepts no
-   * requests if the link is closing or a possible data loss has not been acknowledged.
+   * Allows the current session to accept requests, if there is a session. Requests are still
+   * refused if the link is closing, or if a possible data loss has not been acknowledged.
    */
   @GuardedBy("this")
   private void admit() {

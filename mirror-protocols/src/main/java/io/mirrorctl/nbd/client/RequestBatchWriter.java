@@ -34,8 +34,8 @@ final class RequestBatchWriter {
   private volatile NbdRequest sending;
 
   /**
-   * Whether the socket still holds unsent bytes. Unsent bytes stay in the socket until its write
-   * method is called again.
+   * Whether the socket object still buffers bytes that it could not send. The socket sends those
+   * bytes only when its write method is called again.
    */
   private boolean kept;
 

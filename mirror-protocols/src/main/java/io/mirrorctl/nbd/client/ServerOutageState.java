@@ -62,8 +62,8 @@ final class ServerOutageState {
   }
 
   /**
-   * Extends the time that requests wait during this outage. The extension gives an unresponsive
-   * host its full time to recover, even if the client detected the outage early.
+   * Extends the time that requests wait during this outage. If the client detected the outage
+   * early, the extension ensures that the server still gets the full timeout to recover.
    */
   void extend(Duration by) {
     extension = by;

@@ -9,7 +9,7 @@ import java.util.concurrent.atomic.AtomicLong;
  * <p>A write is counted when the client reads the reply to it. A flush covers all writes that were
  * counted before the flush was sent. FUA writes are durable when acknowledged and are not counted.
  *
- * <p>Threading: thread-safe. The result is exact once no request is in flight.
+ * <p>Threading: thread-safe. The tracker's state is exact once no request is in flight.
  */
 final class UnflushedWrites {
   private final AtomicLong answered = new AtomicLong();

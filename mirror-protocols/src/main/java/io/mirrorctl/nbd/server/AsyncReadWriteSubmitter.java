@@ -31,7 +31,7 @@ final class AsyncReadWriteSubmitter {
   private final Consumer<NbdRequestResult> done;
 
   /**
-   * Creates a starter for a device.
+   * Creates a submitter for a device.
    *
    * @param mayBegin returns whether writes may still start
    * @param undone called with each request that could not be completed asynchronously and must be

@@ -10,12 +10,13 @@ import java.util.concurrent.TimeUnit;
 /**
  * The grace period during which an attached array stays reserved for a host that has disconnected.
  * The disconnected host may be failing over to another node. A claim is the record of which host
- * has attached the array. Other hosts can attach the array once this node has observed for one
- * minute that the claim is unchanged and its holder is disconnected. Each node measures the grace
- * period itself, so nodes never need to compare their clocks.
+ * has attached the array. Another host can attach the array after the previous host has been
+ * disconnected for one minute, as observed by this node. The record of which host has attached the
+ * array must not change during that minute. Each node measures the grace period itself, so nodes
+ * never need to compare their clocks.
  *
- * <p>Time is counted in timer ticks. A delayed tick counts as at most two ticks, because no host
- * can reconnect to a stalled node.
+ * <p>Time is counted in timer ticks. If this node stalls, the stall counts as at most two ticks,
+ * because the host had no chance to reconnect during it.
  *
  * <p>Threading: thread-safe.
  */
@@ -24,8 +25,8 @@ final class AttachGracePeriod {
   private static final long STEP_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * The step, in seconds, to which messages round the remaining grace period. Without rounding, a
-   * waiting client would log a new message for every attempt.
+   * The granularity, in seconds, with which messages state the remaining grace period. Without
+   * rounding, a waiting client would log a new message for every attempt.
    */
   private static final long REPORT_STEP_SECONDS = 10;
 
@@ -33,8 +34,8 @@ final class AttachGracePeriod {
   private ExclusiveClientAttachLock.Claim seen = ExclusiveClientAttachLock.Claim.NONE;
 
   /**
-   * The time left in the grace period, in nanoseconds. The grace period belongs to the most
-   * recently seen attach claim (a client's exclusive hold on the array).
+   * The time left in the grace period, in nanoseconds. The grace period applies to the client that
+   * was last seen to hold the array exclusively (the latest attach claim).
    */
   @GuardedBy("this")
   private long left;

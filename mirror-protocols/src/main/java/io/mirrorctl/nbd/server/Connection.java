@@ -143,8 +143,8 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, NbdServe
   }
 
   /**
-   * Returns how long the client may be kept waiting for admission. The limit is half of the time
-   * until the handshake deadline, which leaves time for the rest of the handshake.
+   * Returns how long the client may be kept waiting for admission. The wait may use half of the
+   * time that remains until the handshake deadline, so that the handshake can still finish.
    */
   private long maxWaitNanos() {
     return (deadline - server.env().ticker().read()) / 2;

@@ -128,9 +128,10 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Records a client's node identity, and fences the node's earlier incarnations. Nothing is
-   * recorded while a client that is not a cluster node has the disk open for writing. Recording the
-   * identity would reserve that client's disk for a cluster.
+   * Records which cluster node a client is, and fences that node's earlier incarnations. If a
+   * client outside any cluster has the disk open for writing, this method records nothing.
+   * Recording a node would reserve the disk for a cluster while the outside client is still using
+   * it.
    *
    * @throws RefusedException if the node may not use the disk
    * @throws IOException if the change cannot be stored, or requests of an earlier incarnation are
@@ -168,7 +169,7 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Fences nodes, each in the given incarnation and all earlier incarnations.
+   * Fences the given incarnation of each node, along with all earlier incarnations of that node.
    *
    * @throws RefusedException if the requester is not allowed to fence these nodes, in which case no
    *     node is fenced
@@ -313,9 +314,9 @@ public final class DiskFencingEnforcer {
   /**
    * Returns whether a client gets read-only access. Access is read-only if the client asks for it.
    * An anonymous client also gets read-only access if another writer is connected or the disk is
-   * reserved for nodes. What looks like another writer may be an old, broken connection from the
-   * same anonymous client. This method therefore waits a limited time for the existing writer's
-   * connection to end.
+   * reserved for nodes. The connected writer may in fact be the same anonymous client, on an old
+   * connection that has broken. This method therefore waits a limited time for the existing
+   * writer's connection to end.
    *
    * @param arrival the ticker time at which the client connected
    * @param nanos the maximum time to wait
@@ -334,9 +335,9 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Returns whether an existing writer and a new anonymous client are known to be different
-   * clients. The two clients are different if the writer was still active after the anonymous
-   * client connected. The {@code arrival} parameter is the time at which the anonymous client
+   * Returns whether a new anonymous client is known to be a different client from the one that is
+   * already writing. A writer that was still active after the anonymous client connected cannot be
+   * the same client. The {@code arrival} parameter is the time at which the anonymous client
    * connected.
    */
   private static boolean isDifferentClient(
@@ -357,9 +358,10 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Admits a session, which stays registered until {@link #ended} is called. Before admitting a
-   * writer, this method waits for a limited time for conflicting non-node clients to disconnect.
-   * Most such clients only probe the disk, and the connection of a dead client ends soon.
+   * Admits a session, which stays registered until {@link #ended} is called. If a writer conflicts
+   * with clients that are not cluster nodes, this method waits a limited time for them to
+   * disconnect. The wait is usually short, because most conflicting clients are only probing the
+   * disk, and a dead client's connection soon ends.
    *
    * @param writer whether the handshake granted the client write access
    * @param arrival the ticker time at which the client connected

@@ -20,15 +20,15 @@ import org.jspecify.annotations.Nullable;
 /**
  * A device exported under a name, and the sessions that use it.
  *
- * <p>A client that reconnects after losing its connection must not race with its own earlier
- * writes. The server therefore admits a new session only when no closed session has a write in
- * flight. The server must also know that every other session was still open when the new client
- * connected. If clients identify themselves, the server checks only the sessions of the same
- * client.
+ * <p>When a client reconnects, a write from its old connection must not overwrite the data that it
+ * writes on the new one. The server therefore admits a new session only after all writes of closed
+ * sessions have completed. For each session that looks open, the server first confirms that it was
+ * still open when the new client connected. If clients identify themselves, the server checks only
+ * the sessions of the same client.
  *
  * <p>A host or network failure can hide a client's disconnect from the server. After a hidden
  * disconnect, the old session appears idle until the keepalive timeout closes it. If the client
- * then reconnects without a {@linkplain SessionId session ID}, it may race with its earlier writes.
+ * then reconnects without a {@linkplain SessionId session ID}, its old and new writes may race.
  *
  * <p>Threading: thread-safe.
  */
@@ -277,7 +277,10 @@ final class Export {
     }
   }
 
-  /** Returns the running sessions whose clients may have disconnected by the given time. */
+  /**
+   * Returns the sessions that are still running although their clients may have disconnected. A
+   * client may have disconnected if its connection has not been seen open after the given time.
+   */
   private static List<NbdTransmissionSession> leaving(List<NbdTransmissionSession> all, long time)
       throws InterruptedException {
     List<NbdTransmissionSession> leaving = new ArrayList<>();

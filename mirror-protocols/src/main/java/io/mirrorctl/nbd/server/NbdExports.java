@@ -97,9 +97,9 @@ public final class NbdExports {
   }
 
   /**
-   * Waits until the export has no sessions left from clients that recently disconnected. A leftover
-   * session could cause the server to refuse an operation on the export. This method waits at most
-   * one second for a busy session.
+   * Waits until the sessions of clients that have just disconnected from the export have ended. A
+   * leftover session could cause the server to refuse an operation on the export. This method waits
+   * at most one second for a busy session.
    */
   public void awaitLeaving(String name) {
     Export export = byName.get(name);
@@ -123,8 +123,8 @@ public final class NbdExports {
   }
 
   /**
-   * Returns the host that has an export attached and is connected. If that host is dead, the server
-   * closes its sessions a few seconds after this call.
+   * Returns the connected host that has attached the given export, if any. If the host turns out to
+   * be dead, the server closes the host's sessions a few seconds after this call.
    */
   public Optional<String> connectedHost(String name, Env env) {
     Export export = byName.get(name);

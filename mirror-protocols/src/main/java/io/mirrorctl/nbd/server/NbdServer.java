@@ -88,9 +88,9 @@ public final class NbdServer implements Closeable {
   }
 
   /**
-   * Starts a server like {@link #start(NbdServerConfig, NbdExports, Optional, Env)}, with a custom
-   * threshold for the shared reader. Once the threshold is reached, one shared thread reads from
-   * all busy connections.
+   * Starts a server like {@link #start(NbdServerConfig, NbdExports, Optional, Env)}, but lets the
+   * caller choose when connections share a reader thread. When enough connections are busy, one
+   * thread reads from all of them.
    *
    * @param many the number of busy connections at which the shared thread takes over
    */

@@ -39,8 +39,9 @@ final class NbdServerHandshake {
   private static final int MAX_OPTION_BYTES = 32 << 10;
 
   /**
-   * The maximum size of an oversized option that the server reads and discards. The server treats a
-   * larger length as an attack or as invalid data, and closes the connection.
+   * The largest option, in bytes, that the server still reads and discards when it is too long to
+   * process. If an option is even longer, the server treats it as an attack or as invalid data and
+   * closes the connection.
    */
   private static final int MAX_SKIPPED_BYTES = 1 << 20;
 
@@ -65,8 +66,8 @@ final class NbdServerHandshake {
         throws InterruptedException;
 
     /**
-     * Marks the start or end of a pause between two options. A pause may be long, because a person
-     * may be typing the options.
+     * Marks the start or end of a period in which the server waits for the client's next option.
+     * The wait may be long, because a person may be typing the options interactively.
      *
      * @param over true if the pause ends because the next option has begun to arrive
      */
@@ -384,10 +385,10 @@ final class NbdServerHandshake {
 
   /**
    * Returns whether the server may offer multiple connections to a client with write access. A disk
-   * server does not offer multiple connections to an anonymous client, because the server cannot
-   * tell which connections belong to that client. Nodes of earlier releases are anonymous, but they
-   * are still offered multiple connections because they open only one. A node of an earlier release
-   * would refuse to reconnect if the server stopped offering multiple connections.
+   * server does not offer multiple connections to an anonymous client, because it cannot tell which
+   * connections belong to that client. Nodes of earlier releases are an exception: they are
+   * anonymous, but never open more than one connection. The server must keep offering multiple
+   * connections to nodes of earlier releases, because they would otherwise refuse to reconnect.
    */
   private boolean mayOfferMultiConn(boolean allocation) {
     boolean likeReleasedNode = headers.haveChunks() && allocation && !unlikeReleasedNode;

@@ -36,7 +36,7 @@ record RequestError(int error, String text) {
 
   /**
    * Returns the error for a request that the device rejected or failed. If the failure may be
-   * temporary and the client has attached an array, the error asks the client to retry through
+   * temporary, a client that has attached the array receives ESHUTDOWN, which makes it retry on
    * another connection.
    */
   static RequestError of(IOException e, Request request, DiskClientIdentity client) {

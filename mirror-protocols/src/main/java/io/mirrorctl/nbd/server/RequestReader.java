@@ -22,8 +22,8 @@ import org.jspecify.annotations.Nullable;
  */
 final class RequestReader {
   /**
-   * The size limit for skipping the payload of a rejected write, as a multiple of the maximum
-   * request size.
+   * The factor that limits how much payload the server reads and discards when it rejects a write.
+   * The limit is this factor times the maximum request size.
    */
   private static final int MAX_SKIP_FACTOR = 4;
 
@@ -35,7 +35,10 @@ final class RequestReader {
   private final MessageTransferTimeout patience;
   private final DiskClientIdentity client;
 
-  /** Whether {@link #awaitsRest} has started the stall timer. */
+  /**
+   * Whether {@link #awaitsRest} has started the timer that limits how long the client may take to
+   * send the rest of a request.
+   */
   private boolean awaited;
 
   /**

@@ -13,8 +13,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 
 /**
- * Announces a disk server's shutdown to the clients that poll for it. Each poll carries a vote,
- * which says whether the client still needs the disk (docs/protocols/fencing.md, Planned shutdown).
+ * Announces a disk server's shutdown to the clients that poll for it. With each poll, a client
+ * votes on the shutdown by saying whether it still needs the disk (docs/protocols/fencing.md,
+ * Planned shutdown).
  *
  * <p>Threading: thread-safe.
  */

@@ -23,8 +23,8 @@ final class ZeroRangeScanner {
   private static final int MIN_HOLE_BYTES = 16 << 10;
 
   /**
-   * The maximum number of runs in one reply, counting both runs of data and runs of zeroes. The
-   * client has to reassemble the runs.
+   * The maximum number of data ranges and zero ranges into which one reply is split. The number is
+   * limited because the client has to reassemble the ranges.
    */
   static final int MAX_RUNS = 64;
 

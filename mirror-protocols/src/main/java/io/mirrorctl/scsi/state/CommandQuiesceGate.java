@@ -22,7 +22,10 @@ final class CommandQuiesceGate {
 
   private final Env env;
 
-  /** The lock for the two conditions. This lock guards no other state and is held only briefly. */
+  /**
+   * The lock behind the {@code opened} and {@code drained} conditions. This lock guards no other
+   * state and is held only briefly.
+   */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition opened = lock.newCondition();
@@ -100,8 +103,8 @@ final class CommandQuiesceGate {
 
   /**
    * Waits until no command is running or the drain timeout expires. New commands are admitted
-   * during the wait. A failed {@link #close} has blocked commands for some time, and this pause
-   * lets them run for an equal time.
+   * during the wait. Commands were blocked while {@link #close} waited in vain, so this pause lets
+   * them run for just as long before the next attempt.
    */
   void pauseBeforeRetry() throws InterruptedException {
     boolean _ = awaitEmpty();

@@ -15,8 +15,9 @@ import java.util.function.LongPredicate;
  */
 public interface LunAdmissionGate {
   /**
-   * Loads the LUN record into this head's copy and starts serving the LUN. This method returns even
-   * if the record is lost or another head holds the gate for a long time.
+   * Loads this head's copy of the LUN record and starts serving the LUN. This method does not hang
+   * if the record is lost, or if another head keeps the LUN's cluster lock (the gate) for a long
+   * time.
    *
    * @param onDeaths called whenever the record may still contain state of a departed head. The
    *     argument is a predicate that matches the incarnations of departed heads. The callback must
@@ -50,14 +51,14 @@ public interface LunAdmissionGate {
   boolean isSettled() throws IOException;
 
   /**
-   * Undoes {@link #takeExclusive}. The caller may still change the LUN record, because it keeps the
-   * right that {@link #takeTurn} granted.
+   * Undoes {@link #takeExclusive}. The caller keeps the right to change the LUN record, which it
+   * obtained from {@link #takeTurn}.
    */
   void releaseExclusive() throws IOException;
 
   /**
-   * Releases the right to change the LUN record. All heads then resume work, using the version of
-   * the record that this head holds.
+   * Releases the right to change the LUN record. All heads then resume work with this head's
+   * version of the record.
    *
    * @param exclusive whether exclusive access from {@link #takeExclusive} is still held
    */
@@ -73,7 +74,8 @@ public interface LunAdmissionGate {
   void renew() throws IOException;
 
   /**
-   * Closes this head's copy of the LUN record, and lets the other heads continue without this head.
+   * Closes this head's copy of the LUN record, so that the other heads no longer wait for this
+   * head.
    */
   void close();
 }

@@ -5,8 +5,8 @@ import static com.google.common.base.Preconditions.checkArgument;
 import java.util.Optional;
 
 /**
- * The roles on which the heads of a unit have agreed. Heads are identified by the tags of their
- * {@code PortGroup}s.
+ * The heads' agreement on which head is the master of a logical unit, and which head should be.
+ * Heads are identified by the tags of their {@code PortGroup}s.
  *
  * @param preferred the head that should be the master whenever possible; empty if none was chosen
  * @param master the current master; empty if there is none

@@ -87,8 +87,9 @@ public record LunRecord(
   }
 
   /**
-   * Returns the initial record for a head that starts serving the unit while no other head serves
-   * it. The result has no {@link VolatileLunState} and no master, and uses the saved mode settings.
+   * Returns the record with which a head starts when no other head is serving the unit. The result
+   * has no non-persistent state ({@link VolatileLunState}) and no master, and uses the saved mode
+   * settings.
    */
   public LunRecord started() {
     return with(VolatileLunState.NONE)
@@ -124,9 +125,9 @@ public record LunRecord(
   }
 
   /**
-   * Returns a copy of this record in which departed heads have lost their {@link VolatileLunState}
-   * and the master role. The predicate receives a head's incarnation and returns whether that head
-   * has departed.
+   * Returns a copy of this record without the heads that have left the cluster. Those heads lose
+   * their {@link VolatileLunState} and can no longer be the master. The predicate receives a head's
+   * incarnation and returns whether that head has left.
    */
   public LunRecord withoutHeads(LongPredicate gone) {
     return with(holds.withoutHeads(gone))
@@ -159,8 +160,8 @@ public record LunRecord(
   }
 
   /**
-   * Applies a transition. Returns the next version, or this record if nothing changed. A reset
-   * always produces a new version.
+   * Applies a change to this record. Returns the next version of the record, or this record if
+   * nothing changed. A SCSI reset always produces a new version, even if nothing else changed.
    */
   LunRecord changed(Change why, LunRecordAccessor.Transition to) throws ScsiStatusException {
     LunRecord now = to.of(this);

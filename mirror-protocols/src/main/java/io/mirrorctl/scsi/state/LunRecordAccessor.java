@@ -17,13 +17,13 @@ import java.util.function.LongPredicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The interface through which SCSI commands read and change a logical unit's {@link LunRecord}. No
- * head (a node that serves the unit) changes the record as long as an admitted command is running.
- * The {@link LunAdmissionGate} coordinates with the other heads; a standalone node uses the {@link
- * SingleHeadLunAdmissionGate}.
+ * The interface through which SCSI commands read and change a logical unit's {@link LunRecord}.
+ * Once a command has been admitted (allowed to run), no node can change the record until the
+ * command ends. The {@link LunAdmissionGate} coordinates with the other nodes that serve the unit
+ * (its heads); a standalone node uses the {@link SingleHeadLunAdmissionGate}.
  *
- * <p>Threading: safe to call from any thread. An admitted command must neither change the record
- * nor wait for an initiator.
+ * <p>Threading: safe to call from any thread. While a command is admitted, it must not change the
+ * record or wait for an initiator.
  */
 public class LunRecordAccessor implements Closeable {
   /** The refusal reason for a logical unit whose LUN record is lost; see {@link #isLost}. */
@@ -81,9 +81,9 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Opens the state of a logical unit, so that this head starts serving the unit. The first head to
-   * serve the unit uses the stored record, but discards the previous head's non-persistent state.
-   * See {@link LunAdmissionGate#begin}.
+   * Opens the state of a logical unit, so that this head starts serving the unit. If no other head
+   * is serving the unit, this head loads the stored LUN record and discards any non-persistent
+   * state that an earlier head left in it. See {@link LunAdmissionGate#begin}.
    */
   public static LunRecordAccessor open(LunRecordReplica copy, LunAdmissionGate gate)
       throws IOException {
@@ -145,9 +145,10 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Returns the record for an admitted command. If this head is not allowed to serve the unit, this
-   * method cancels the admission and returns null. A head that serves the unit alone always gets
-   * the record, because its medium already refuses commands once the unit is closed.
+   * Returns the LUN record for a command that has been admitted. If this head is not allowed to
+   * serve the unit, this method cancels the command's admission and returns null. A unit with a
+   * single head needs no such check, because its device already refuses commands once the unit is
+   * closed.
    */
   private @Nullable LunRecord recordOrLeave() {
     if (!isAlone && (copy.isStopped() || !gate.hasLease())) {
@@ -158,7 +159,7 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Admits a command, after waiting for any change of the record to finish.
+   * Waits until no change to the LUN record is in progress, and then allows a command to run.
    *
    * @throws ScsiStatusException BUSY if the wait takes too long
    */
@@ -191,9 +192,9 @@ public class LunRecordAccessor implements Closeable {
 
   /**
    * Changes the LUN record. When this method returns, the new record is durable. This method also
-   * waits until no head has device I/O in flight for commands that were admitted under an older
-   * record. Commands that are admitted after the change see everything that the change listeners
-   * have done.
+   * waits until all heads have finished the device I/O of commands that started under an older
+   * version of the record. The listeners for the change run before any later command is admitted,
+   * so that later commands see their effects.
    *
    * @param to computes the next version from the current record; nothing else runs during the
    *     computation. If the result equals the current record, nothing changes, unless the change is
@@ -294,8 +295,9 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Handles the end of a session whose commands have ended. The session's {@link VolatileLunState}
-   * are released as soon as the record can be changed. This method does not block and cannot fail.
+   * Cleans up after a session that has ended and has no more running commands. The session's
+   * non-persistent state ({@link VolatileLunState}) is released as soon as the LUN record can be
+   * changed. This method does not block and cannot fail.
    *
    * @return a future that completes when the session's state is released or the unit is no longer
    *     served
@@ -314,7 +316,7 @@ public class LunRecordAccessor implements Closeable {
     return CompletableFuture.completedFuture(null);
   }
 
-  /** Releases the {@link VolatileLunState} of the sessions on departed heads. */
+  /** Releases the {@link VolatileLunState} that belongs to sessions whose head has left or died. */
   private void freeForHeads(LongPredicate gone) {
     LunRecord seen = record();
     if (!seen.withoutHeads(gone).equals(seen)) {
@@ -352,9 +354,9 @@ public class LunRecordAccessor implements Closeable {
   }
 
   /**
-   * Adopts a newer record that was found on the array's disks. This method applies only to a unit
-   * that a single head serves. No initiator has read or written data under the old record, because
-   * the array was not available.
+   * Replaces the LUN record with a newer one that was found on the array's disks. This method is
+   * only for a unit that is served by a single head. The replacement is safe because the array was
+   * unavailable until now, so no initiator has read or written any data.
    */
   public void adoptNewer(LunRecord newer) throws IOException {
     copy.continueWith(newer);

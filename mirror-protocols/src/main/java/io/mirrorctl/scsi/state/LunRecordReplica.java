@@ -10,11 +10,11 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BiConsumer;
 
 /**
- * One head's copy of a LUN record. This class also admits the commands that are checked against the
- * record. The head's {@link LunAdmissionGate} keeps the copy up to date.
+ * One head's copy of a LUN record. This class also decides when commands that depend on the record
+ * may start. The head's {@link LunAdmissionGate} keeps the copy up to date.
  *
- * <p>Threading: any thread may read the copy. Only one thread at a time may drain, change and open
- * the copy.
+ * <p>Threading: any thread may read the copy. Only one thread at a time may block commands, change
+ * the record and admit commands again.
  */
 public final class LunRecordReplica {
   private enum Phase {

@@ -14,9 +14,9 @@ import io.mirrorctl.scsi.state.LunRecord.Cause;
  */
 public final class LunRecordSizeLimit {
   /**
-   * The number of bytes reserved for the items that occur at most once in a LUN record. The
-   * reserved space covers a SANITIZE with its pattern, a persistent reservation, a RESERVE(6)
-   * reservation, an ejection, the roles, and the session that made the last change.
+   * The number of bytes reserved for the items that occur at most once in a LUN record. These items
+   * are a SANITIZE and its pattern, a persistent reservation, a RESERVE(6) reservation, the session
+   * that ejected the medium, the roles of the heads, and the session that made the last change.
    */
   private static final int RESERVE = 12 << 10;
 

@@ -16,9 +16,10 @@ public interface LunRecordStore {
   Optional<LunRecord> load() throws IOException;
 
   /**
-   * Returns whether a missing record counts as lost. If the result is false, a missing record means
-   * that the unit is new or that an operator has removed the record. An operator who removes the
-   * record accepts the loss of all reservations.
+   * Returns whether this store can lose a LUN record, so that a missing record must be treated as
+   * lost. If the result is false, a missing record means that the unit is new or that an operator
+   * has removed the record. An operator who removes the record accepts the loss of all
+   * reservations.
    */
   default boolean canLose() {
     return false;
@@ -35,9 +36,9 @@ public interface LunRecordStore {
   void save(LunRecord record) throws IOException;
 
   /**
-   * Saves the next version of the record if its persistent state differs from the old version. If
-   * saving fails, the old version is kept. An implementation that is shared with other heads
-   * overrides this method to save every version.
+   * Saves the next version of the record, unless its persistent state is unchanged. If saving
+   * fails, the old version is kept. A store that several heads share overrides this method to save
+   * every version.
    */
   default void replace(LunRecord old, LunRecord next) throws IOException {
     if (next.persistentState().equals(old.persistentState())) {

@@ -19,8 +19,8 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A PERSISTENT RESERVE OUT request. The request acts as a function that maps a unit's current
- * reservations to the new ones.
+ * A PERSISTENT RESERVE OUT request. The request computes a unit's new reservations from its current
+ * reservations.
  *
  * @param who the requesting registrant
  * @param others the same initiator at the other target ports, if it registers with all ports

@@ -91,8 +91,8 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
   public void endTurn(boolean exclusive) {}
 
   /**
-   * Returns the error to report when a change could not be stored. After the failed change, the
-   * store contains the old LUN record again, and the unit continues to use that record.
+   * Returns the error to report when a change to the LUN record could not be stored. By then, the
+   * old record is back in the store, and the logical unit continues to use it.
    */
   @Override
   public ScsiStatusException failed(IOException why) {
@@ -104,8 +104,8 @@ public final class SingleHeadLunAdmissionGate implements LunAdmissionGate {
   }
 
   /**
-   * Stops admitting commands. This method does not wait for running commands, because no other head
-   * is waiting for them.
+   * Stops admitting commands. This method does not wait for running commands, because there is no
+   * other head that needs them to finish.
    */
   @Override
   public void close() {

@@ -29,8 +29,8 @@ public final class SectorOracle {
   private final AtomicIntegerArray seen;
 
   /**
-   * One flag for each sector. A value of 1 means that the sector's data may still be lost even
-   * after a read has returned it; see {@link #torn}.
+   * One flag for each sector, which is 1 if a node died while writing that sector; see {@link
+   * #torn}. The interrupted write may still be lost, even after a read has returned its data.
    */
   private final AtomicIntegerArray torn;
 
@@ -81,18 +81,18 @@ public final class SectorOracle {
   }
 
   /**
-   * Records that a node died in the middle of writing this sector. If a member is lost as well, the
-   * interrupted write may vanish even though a read has already returned its data. Invariant I10
-   * does not cover the combination of a node death and a member loss.
+   * Records that a node died in the middle of writing this sector. If a member disk is also lost,
+   * the interrupted write may vanish even though a read has already returned its data. Invariant
+   * I10 makes no promise for the case in which a node dies and a member disk is lost too.
    */
   public void torn(int sector) {
     torn.set(sector, 1);
   }
 
   /**
-   * Records that all or part of a member is lost. After such a loss, an unacknowledged write may
-   * disappear even if a read has already returned its data. Invariant I10 does not cover the
-   * combination of an unacknowledged write and such a loss.
+   * Records that all or part of a member's data is lost. An unacknowledged write may disappear with
+   * the lost data, even if a read has already returned it. Invariant I10 makes no promise about
+   * unacknowledged writes when a member loses data.
    */
   public void memberLost() {
     losses.incrementAndGet();
@@ -102,10 +102,10 @@ public final class SectorOracle {
   }
 
   /**
-   * Records the loss of a member like {@link #memberLost()}, but more precisely. Call this method
-   * only after the process has died, when no read is in flight. The caller must know the contents
-   * of the members. The oracle tolerates data loss only in sectors whose data was on the lost
-   * member but not on the remaining one.
+   * Records the loss of a member like {@link #memberLost()}, but uses the members' contents to
+   * determine which sectors are affected. Call this method only after the process has died, when no
+   * read is in flight. The oracle tolerates the loss of a sector's data only if the lost member had
+   * that data and the remaining member does not.
    *
    * @param lost the contents of the lost member, from sector 0
    * @param stays the contents of a remaining in-sync member, from sector 0
@@ -156,9 +156,9 @@ public final class SectorOracle {
   }
 
   /**
-   * Records that an in-sync member holds the given old data after a power failure. The member
-   * acknowledged a flush but still lost the newer data. The array cannot detect a loss of flushed
-   * data.
+   * Records that an in-sync member holds the given old data after a power failure. The member lost
+   * the newer data even though it had acknowledged a flush. The array cannot detect a loss of
+   * flushed data.
    */
   public void lostDespiteFlush(int sector, byte[] data) {
     int held = version(sector, data, 0);

@@ -19,7 +19,10 @@ import org.jspecify.annotations.Nullable;
  * contents of the disks, not from the cluster's record in ZooKeeper.
  */
 final class AllHostsCrashScenario {
-  /** The time after which all sessions have expired and all requests have reached the disks. */
+  /**
+   * How long the hosts stay down, which is long enough for all sessions to expire and all pending
+   * requests to reach the disks.
+   */
   private static final Duration DOWNTIME = Duration.ofSeconds(3);
 
   private static final Duration CHANGE_TIME = Duration.ofMillis(300);

@@ -12,9 +12,9 @@ import io.mirrorctl.core.simulation.SimDisk;
 import java.nio.ByteBuffer;
 
 /**
- * A group of sectors at the end of the array that is used to test atomic writes. All clients write
- * to the group, and every write covers the whole group atomically. A read must see either all or
- * none of a write.
+ * A group of sectors at the end of the array that is used to test atomic writes. Every client
+ * writes to these sectors, and always overwrites all of them with one atomic write. A read must see
+ * either all or none of a write.
  *
  * @param history the history of the first sector; the other sectors have the same versions
  */

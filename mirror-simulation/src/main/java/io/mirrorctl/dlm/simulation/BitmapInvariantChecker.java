@@ -26,10 +26,9 @@ import java.util.stream.IntStream;
 /**
  * A checker that verifies invariants I1 and I2 against the disk contents each time a write takes
  * effect. Each in-sync member must hold all acknowledged writes. If in-sync members differ in a
- * chunk, each of the members must mark the chunk dirty in at least one bitmap slot. A member is
- * exempt from marking chunks dirty if it has had a failure since it was last brought into sync. If
- * a member's bad-block log lists a sector, the checker assumes that the member lacks that sector's
- * data.
+ * chunk, the chunk's bit must be set on each of them, in at least one bitmap slot. The bit may be
+ * missing on a member that has had a failure since it was last brought into sync. The checker
+ * assumes that a member has no data for the sectors in its bad-block log.
  */
 final class BitmapInvariantChecker {
   private static final SectorRange SUPERBLOCK = new SectorRange(8, 16);
@@ -188,8 +187,8 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Checks that members with the same event count record the same roles (I5). After an incomplete
-   * membership change, a superblock may mark a member as leaving even though the member is still in
+   * Checks that members with the same event count record the same roles (I5). An interrupted
+   * membership change can leave a disk marked as leaving in a superblock, although it is still in
    * the array.
    */
   private void checkRoles() {
@@ -353,8 +352,8 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns the members that are in sync according to their own superblock and have the highest
-   * event count.
+   * Returns the members whose own superblock has the highest event count and says that they are in
+   * sync.
    */
   List<SimulatedSharedDisk> inSync() {
     long newest =

@@ -25,14 +25,14 @@ import java.util.UUID;
 
 /**
  * A checker that verifies invariants I13 and I14 when a simulation runs an array with checksums.
- * Each time a write takes effect, the valid checksums must match the data. The checker compares
- * checksums and data for all in-sync members together, and for each member alone. No node may
+ * Each time a write takes effect, every valid checksum must match its data. The checker tests this
+ * condition for the in-sync members as a group, and again for each member individually. No node may
  * report correct data as corrupt.
  *
- * <p>The checker injects corruption only into blocks that have valid checksums. Corrupting a block
- * without a valid checksum would test nothing, because the array is allowed to return or copy that
- * block's corrupt data. During the run, the checker corrupts only blocks that no client writes. The
- * checker injects further corruption at the {@linkplain #end end} of the run.
+ * <p>The checker injects corruption only into blocks that have valid checksums. Corrupting any
+ * other block would test nothing, because the array is allowed to return or copy data that it
+ * cannot verify. During the run, the checker corrupts only blocks that no client writes. The
+ * checker injects further corruption when the run {@linkplain #end ends}.
  */
 final class ChecksumInvariantChecker {
   static final ChecksumArea AREA =
@@ -42,8 +42,9 @@ final class ChecksumInvariantChecker {
   static final long ROOM = 4 * (AREA.end() - AREA.arrayBytes());
 
   /**
-   * The number of blocks at the start of the array whose checksum pages are unaffected by client
-   * writes. The value assumes that the clients write to only one region.
+   * The number of blocks at the start of the array that clients never write. Client writes do not
+   * touch the checksum pages of these blocks either. The number is correct only if the clients
+   * write to a single region.
    */
   private static final int UNWRITTEN_BLOCKS = 228;
 
@@ -147,8 +148,8 @@ final class ChecksumInvariantChecker {
   }
 
   /**
-   * Grows the array by a random amount, which is either smaller or larger than the checksum area.
-   * Clients do not use the new blocks.
+   * Grows the array by a random amount, which may be less or more than the size of the checksum
+   * area. Clients do not use the new blocks.
    */
   void grow(ClusterArray array) throws IOException {
     long sectors = array.array().status().sizeSectors() + 8L * (random.nextBoolean() ? 3 : 35);
@@ -281,8 +282,8 @@ final class ChecksumInvariantChecker {
   }
 
   /**
-   * Simulates lost writes by reverting the disk's data and checksum pages. The reverted checksums
-   * match the reverted data.
+   * Simulates lost writes by restoring older contents of the disk's data and checksum pages.
+   * Because both are restored together, the disk's checksums still match its outdated data.
    */
   private void loseWrites(SimDisk disk) {
     for (int at = 0; at < older.length; at += BLOCK_BYTES) {

@@ -43,9 +43,9 @@ final class LeaseRenewalTracker {
   }
 
   /**
-   * Returns whether the session's lease of the given length has expired, allowing for the maximum
-   * clock drift. If the result is true, every correct clock shows the lease as expired, even if the
-   * lease appears valid.
+   * Returns whether the session's lease of the given length has certainly expired, allowing for the
+   * maximum clock drift. If the result is true, the lease has expired according to every correct
+   * clock, even if the node still considers it valid.
    */
   boolean isOver(long session, Duration length) {
     return isOlder(session, length.plus(length.dividedBy(DRIFT)));

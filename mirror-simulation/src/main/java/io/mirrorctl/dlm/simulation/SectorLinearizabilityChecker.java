@@ -11,20 +11,20 @@ import java.util.Set;
  * the versions that clients observe. The checker then verifies that the requests could have taken
  * effect one at a time. Each request must take effect between its start and its response.
  *
- * <p>Because every write is unique, the checker needs only the times at which each write was first
- * and last observed. See Gibbons and Korach, Testing Shared Memories, SIAM Journal on Computing 26
- * (1997), section 4.
+ * <p>Because every write stores unique data, the checker needs only the times at which each write
+ * was first and last observed. See Gibbons and Korach, Testing Shared Memories, SIAM Journal on
+ * Computing 26 (1997), section 4.
  *
- * <p>A power cut may undo writes that are not durable. A power cut never undoes a durable write,
- * and never restores a version that a durable write has replaced. The version that survives a power
- * cut counts as a durable write at the time of the cut.
+ * <p>A power cut may undo writes that are not durable. After a power cut, the sector never holds a
+ * version older than the last durable write. The checker treats the version that survives a power
+ * cut as if it had been written durably at that moment.
  */
 final class SectorLinearizabilityChecker {
   private static final long NEVER = Long.MAX_VALUE;
 
   /**
-   * A version of the sector, which one write created. The version records when it was observed
-   * since the last power cut.
+   * The version of the sector that one write produced. This object records the times at which the
+   * version has been observed since the last power cut.
    */
   private static final class Version {
     private final long begin;
@@ -41,8 +41,8 @@ final class SectorLinearizabilityChecker {
     }
 
     /**
-     * Returns whether the observations prove that the sector held this version for some length of
-     * time.
+     * Returns whether the recorded reads and writes prove that the sector held this version over an
+     * interval, not just at one instant.
      */
     private boolean stayed() {
       return firstEnd < lastBegin;
@@ -62,7 +62,10 @@ final class SectorLinearizabilityChecker {
   private final int sector;
   private List<Version> versions = new ArrayList<>();
 
-  /** The versions that an update has read and replaced since the last power cut. */
+  /**
+   * The versions of the sector that read-modify-write requests have replaced since the last power
+   * cut.
+   */
   private final Set<Integer> replaced = new HashSet<>();
 
   private long now;

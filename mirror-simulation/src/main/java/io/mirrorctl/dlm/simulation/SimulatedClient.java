@@ -20,10 +20,10 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 
 /**
- * A simulated client that uses the array through all nodes and follows the rules for a disk shared
- * by several hosts. Each client writes only its own sector of each stripe. If a node does not
- * complete a write, the client retries the write through another node. The retry starts only when
- * no part of the first attempt is still in flight.
+ * A simulated client that accesses the array through any node, behaving as a host must on a shared
+ * disk. Each client writes only its own sector of each stripe. If a node does not complete a write,
+ * the client retries the write through another node. The retry waits until all parts of the first
+ * attempt have ended.
  */
 final class SimulatedClient {
   private static final int SECTOR = 512;
@@ -244,15 +244,18 @@ final class SimulatedClient {
   }
 
   /**
-   * Returns whether to make a write to a contended sector durable. Always false in runs without
-   * power cuts.
+   * Decides at random whether the next write to a contended sector should be a durable write. The
+   * result is always false in runs without power cuts.
    */
   private boolean isDurable() {
     return world.profile().faults().contains(SimulatedFaultType.POWER_CUT)
         && random.nextInt(4) == 0;
   }
 
-  /** Reads or atomically writes the whole block that other clients write concurrently. */
+  /**
+   * Reads the whole contended block or writes it atomically, while other clients write the same
+   * block.
+   */
   private void accessContendedAtomically(SimulatedHost.Life node, AtomicWriteTestRegion block)
       throws InterruptedException {
     SectorLinearizabilityChecker history = block.history();

@@ -65,8 +65,8 @@ final class SimulatedCluster {
   static final long DATA = 1 << 20;
 
   /**
-   * The offset at which other md metadata versions store their superblock. The simulated array
-   * stores data at that offset.
+   * The offset near the end of the disk at which other md metadata versions store their superblock.
+   * In the simulated array, this offset holds ordinary data.
    */
   static final long LAST_SUPERBLOCK = DISK_BYTES - (8 << 10);
 
@@ -95,7 +95,10 @@ final class SimulatedCluster {
   private final List<SimulatedHost> hosts = new ArrayList<>();
   private final List<SimulatedClient> clients = new ArrayList<>();
 
-  /** The histories of the sectors that all clients write, if the array is coherent. */
+  /**
+   * The request history of each sector that is shared by all clients. Only a coherent array has
+   * such shared sectors.
+   */
   private final List<SectorLinearizabilityChecker> disputed = new ArrayList<>();
 
   /** The block that all clients write atomically, if the profile has one. */
@@ -181,8 +184,8 @@ final class SimulatedCluster {
   }
 
   /**
-   * Returns whether the run is in its final phase, which needs neither a heavy client load nor slow
-   * copying.
+   * Returns whether the simulation is in its final phase. That phase does not need heavy client
+   * load or artificially slow copying.
    */
   boolean isCalm() {
     return calm;
@@ -231,7 +234,7 @@ final class SimulatedCluster {
         : OptionalInt.of(Math.min(copied, sectors - REGION_SECTORS) / CLIENTS * CLIENTS);
   }
 
-  /** Returns the histories of the sectors that any client may write. */
+  /** Returns a linearizability checker for each sector that all clients may write concurrently. */
   List<SectorLinearizabilityChecker> disputed() {
     return disputed;
   }
@@ -271,7 +274,7 @@ final class SimulatedCluster {
 
   /**
    * Notifies the test oracle of sectors whose flush failed on one node but succeeded on other
-   * nodes. The node that saw the failure could not notify the others before the power cut. The
+   * nodes. The power was cut before the node whose flush failed could warn the other nodes. The
    * sectors are lost as if the disk had acknowledged a flush without performing it.
    */
   private void recordLossDespiteFlush(SimulatedSharedDisk disk, List<Long> sectors) {

@@ -38,8 +38,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   private boolean closed;
 
   /**
-   * Whether an operator is adding the disk and the node has so far only checked that the disk is
-   * unused.
+   * Whether the disk is about to be added to the array, and the node has done nothing yet except
+   * check that it is unused.
    */
   private boolean isOnlyProbed;
 
@@ -96,14 +96,14 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     boolean takesStarts();
 
     /**
-     * Returns whether an asynchronous request would have to block. An asynchronous request has no
-     * thread to block, so it ends immediately with the outcome "unfinished" instead of waiting.
+     * Returns whether an asynchronous request would have to wait. An asynchronous request has no
+     * thread that could wait, so it ends immediately with the outcome "unfinished".
      */
     boolean wouldWait();
 
     /**
-     * Reports the completion of a request that was started without a thread. The callback runs on
-     * the single thread that reports completions.
+     * Reports the completion of an asynchronous request, for which no thread is waiting. The
+     * callback runs on the single thread that reports completions.
      */
     void reportCompletion(Runnable end);
 
@@ -112,8 +112,8 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
   }
 
   /**
-   * Returns a path to a disk that an operator is adding. Reads through the path count as probes,
-   * not as member reads, until the node first writes to the disk.
+   * Returns a path to a disk that an operator is adding. Until the node first writes to the disk,
+   * the simulation treats its reads as probes rather than as reads from an array member.
    */
   static SimulatedDiskPath incoming(SimulatedSharedDisk disk, NodeIncarnation life) {
     var path = new SimulatedDiskPath(disk, life, false);
@@ -137,7 +137,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     return life;
   }
 
-  /** Returns whether {@link #admits} may be called. */
+  /** Returns whether a check for new connections has been set, which {@link #admits} requires. */
   boolean isExpecting() {
     return admission != null;
   }

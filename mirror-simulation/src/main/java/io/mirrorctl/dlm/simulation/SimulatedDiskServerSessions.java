@@ -15,9 +15,9 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The sessions of a {@link SimulatedDiskPath} with the disk's server. A node may send a request
- * before it notices that the path is lost. A request on a lost path arrives when the path returns,
- * unless the server has terminated the request's session.
+ * The simulated sessions between a {@link SimulatedDiskPath} and its disk server. A node may send a
+ * request before it notices that the path is lost. The request then reaches the disk when the path
+ * is restored, unless the server has terminated the session by then.
  */
 final class SimulatedDiskServerSessions implements DiskServerSessionRecovery {
   private static final UUID STORAGE = new UUID(0, 0);

@@ -50,8 +50,9 @@ enum SimulatedFaultType {
   /** A node temporarily loses its path to a disk server that other nodes can still reach. */
   LOST_WAY,
   /**
-   * A longer form of the {@link #LOST_WAY} fault, which may affect several nodes or disks. During
-   * this fault, the disk servers are able to terminate sessions.
+   * A node loses its path to a disk server, as in {@link #LOST_WAY}, but for longer. The fault may
+   * affect several nodes or disks. Meanwhile, the disk servers can still terminate the disconnected
+   * sessions.
    */
   CUT_WAY,
   /** After an outage, a disk server exports a different disk for a while. */
@@ -61,8 +62,8 @@ enum SimulatedFaultType {
   /** An operator starts a check, which compares the members. */
   CHECK,
   /**
-   * An operator starts a check that also repairs corrupt copies, which the checksums identify. The
-   * array has checksums.
+   * An operator starts a check that uses the checksums to find and repair corrupt copies. The array
+   * has checksums.
    */
   MEND,
   /** A checksum page is corrupted on one disk. */

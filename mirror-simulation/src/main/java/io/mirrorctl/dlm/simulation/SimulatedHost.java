@@ -78,12 +78,16 @@ final class SimulatedHost {
   private boolean earlierRelease;
 
   /**
-   * Whether the next start is degraded. The simulated operator sets this flag when a refused start
-   * recommends starting degraded, even though all disks are available.
+   * Whether the next attempt to start the array allows a degraded start. A start can be refused,
+   * with the advice to start degraded, even though all disks are available. The simulated operator
+   * follows that advice by setting this flag.
    */
   private boolean runs;
 
-  /** If set, the current process starts the array from this disk alone, with {@code --run}. */
+  /**
+   * The only disk from which the current process starts the array, as with {@code --run}, or null
+   * for a normal start.
+   */
   private @Nullable SimulatedSharedDisk onlyDisk;
 
   private @Nullable String refusal;
@@ -203,7 +207,10 @@ final class SimulatedHost {
     life.ifPresent(one -> one.leaves = true);
   }
 
-  /** Starts a new period for checking whether this host serves clients. */
+  /**
+   * Forgets that this host has served clients, so that the simulation can check whether it does so
+   * again.
+   */
   void beginToServe() {
     served = false;
   }
@@ -240,9 +247,8 @@ final class SimulatedHost {
   }
 
   /**
-   * Checks that a hung disk never causes one node to time out waiting for another. A timeout
-   * between nodes is allowed only if all disks hang, or if several disks each take seconds to write
-   * at the same time.
+   * Checks that a hung disk never causes one node to time out waiting for another. The test accepts
+   * such a timeout only if all disks hang, or if several disks at once take seconds for a write.
    */
   private void checkNoPeerTimeout(String reason) {
     if (world.profile().faults().contains(SimulatedFaultType.SILENT_DISK)
@@ -271,7 +277,10 @@ final class SimulatedHost {
     }
   }
 
-  /** Checks that a change of the member set waits for all I/O, except I/O to excluded members. */
+  /**
+   * Checks that no I/O is in flight when the set of members changes. I/O to a member that the
+   * change excludes is allowed.
+   */
   void checkHeld(String change, Predicate<SimulatedSharedDisk> leavesOut) {
     if (life.isEmpty() || life.get().isOut()) {
       return;
@@ -293,8 +302,8 @@ final class SimulatedHost {
 
   /**
    * Checks that writes of different nodes do not overlap. With overlapping writes, each disk could
-   * end up with a different write, or with parts of both. A write is exempt if the writing node has
-   * abandoned the disk, because that disk leaves the array before the write is acknowledged.
+   * end up with a different write, or with parts of both. The check ignores a write if its node has
+   * stopped waiting for the disk, because the disk is then failed before the write is acknowledged.
    */
   private void checkOrdered(Data next, Life writer) {
     killed.removeIf(one -> one.data.isEmpty());
@@ -581,8 +590,9 @@ final class SimulatedHost {
     }
 
     /**
-     * Returns how many bytes of a write take effect. A crash truncates writes only in simulations
-     * that test atomic writes. Ordinary writes guarantee atomicity only for individual sectors.
+     * Returns how many bytes of a write reach the disk. Only simulations that test atomic writes
+     * cut a write short when the host crashes. An ordinary write may be torn, because only
+     * individual sectors are written atomically.
      */
     @Override
     public int takes(long offset, int bytes) {
@@ -612,10 +622,11 @@ final class SimulatedHost {
     }
 
     /**
-     * Returns whether a request is a probe that looks for another array's superblock or for the
-     * label of a redo area. A node sends these probes before it joins the array or re-adds a disk.
-     * Other nodes are allowed to change the members during a probe. The probing node relies on the
-     * result only when the members can no longer change.
+     * Returns whether a request is a probe: a read that looks for another array's superblock or for
+     * a redo area's label. A node sends these probes before it joins the array or re-adds a disk.
+     * Other nodes are allowed to change the array's members during a probe. A concurrent change is
+     * harmless, because the node does not act on what it has read until the set of members can no
+     * longer change.
      */
     private boolean isProbe(String what, SimulatedSharedDisk disk, long offset, long length) {
       return (array.isEmpty() || !world.bitmaps().isInSync(disk))

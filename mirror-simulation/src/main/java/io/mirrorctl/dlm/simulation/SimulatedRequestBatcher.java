@@ -37,8 +37,8 @@ final class SimulatedRequestBatcher {
   private boolean submitScheduled;
 
   /**
-   * Whether the node had no lease when the request completed. The value applies to the request
-   * whose completion is being reported.
+   * Whether the node had no lease when the current request completed. The current request is the
+   * one whose completion is being reported.
    */
   private boolean unleased;
 
@@ -131,8 +131,8 @@ final class SimulatedRequestBatcher {
   }
 
   /**
-   * Checks that a node without a lease does not use a request's result. If the result arrived when
-   * the node had no lease, the node must wait until it has a lease again.
+   * Checks that a client receives the result of a request only while its node has a lease. A result
+   * that arrives while the node has no lease must be held back until the node has a lease again.
    */
   private void checkUsable(Transfer.Outcome outcome) {
     if (outcome.equals(Transfer.Outcome.DONE)

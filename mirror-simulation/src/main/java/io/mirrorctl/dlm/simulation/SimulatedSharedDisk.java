@@ -15,17 +15,17 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * A simulated disk that several nodes access. A submitted request takes effect on the disk's own
- * schedule, regardless of what happens to the node that submitted it. However, requests from a node
- * that is no longer in the cluster have no effect: the storage fences that node, as a disk server
- * does.
+ * A simulated disk that several nodes access. Once a request is submitted, the disk executes it at
+ * some later time, even if the sending node has crashed by then. Like a disk server, however, the
+ * disk fences nodes that are no longer in the cluster, and ignores their requests.
  */
 final class SimulatedSharedDisk {
   private static final long MIN_LATENCY_NANOS = 50_000;
 
   /**
-   * The frequency and size of latency outliers. On average, one delay in every {@code
-   * OUTLIER_FACTOR} is that many times longer than normal, so that requests overtake each other.
+   * The factor that sets both how rare and how long latency spikes are. On average, one request in
+   * {@code OUTLIER_FACTOR} has its delay multiplied by this factor. The spikes let requests
+   * overtake each other.
    */
   private static final int OUTLIER_FACTOR = 12;
 
@@ -120,8 +120,8 @@ final class SimulatedSharedDisk {
   }
 
   /**
-   * Returns the paths through which the given node has opened this disk and declared which disk it
-   * expects.
+   * Returns the given node's open paths to this disk. A path is included only after the node has
+   * declared which disk it expects to find there.
    */
   List<SimulatedDiskPath> pathsOf(SimulatedDiskPath.NodeIncarnation life) {
     return paths.stream().filter(path -> path.life().equals(life) && path.isExpecting()).toList();

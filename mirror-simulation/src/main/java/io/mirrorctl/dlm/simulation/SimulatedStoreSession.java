@@ -20,8 +20,7 @@ import java.util.function.IntFunction;
  */
 final class SimulatedStoreSession {
   /**
-   * A request whose response is delayed until the session has caught up with the commit number
-   * {@code seen}.
+   * A response that is held back until the session has seen all commits up to number {@code seen}.
    */
   private record Waiting(int seen, Runnable answer) {}
 
@@ -121,7 +120,10 @@ final class SimulatedStoreSession {
     });
   }
 
-  /** Breaks the connection, and applies the commit in flight before the client reconnects. */
+  /**
+   * Simulates a commit that is in flight when the connection breaks. The servers apply the commit
+   * after the break, but before the client reconnects.
+   */
   void commitAfterCut(List<StoreOp> ops) {
     int before = connection;
     cutConnection();
@@ -161,8 +163,8 @@ final class SimulatedStoreSession {
   }
 
   /**
-   * Delivers a request to the server. After the connection breaks, the first few requests in
-   * transit may still arrive, but only before the client reconnects.
+   * Delivers a request to the server. If the connection breaks, the first few requests in transit
+   * may still reach the server. None of them arrives after the client has reconnected.
    */
   private void arrives(Runnable request) {
     int sentOn = connection;

@@ -27,8 +27,8 @@ final class SimulatedThreads implements Executor {
   private final Simulation simulation;
 
   /**
-   * The queue that receives a blocked thread's continuation once the thread has been granted its
-   * monitor.
+   * The queue through which a virtual thread is resumed after it has blocked on a monitor. The
+   * thread's continuation is added to the queue when the thread gets the monitor.
    */
   private final BlockingQueue<Runnable> unblocked = new ArrayBlockingQueue<>(1);
 
@@ -58,7 +58,9 @@ final class SimulatedThreads implements Executor {
       thread = VirtualThreadInternals.unstarted(this, task);
     }
 
-    /** Schedules the thread to resume. The code that unblocked the thread calls this method. */
+    /**
+     * Schedules the thread to resume. This method is called by whichever code unblocks the thread.
+     */
     @Override
     public void execute(Runnable continuation) {
       if (VirtualThreadInternals.isAtMonitor(thread)) {
@@ -72,10 +74,10 @@ final class SimulatedThreads implements Executor {
     }
 
     /**
-     * Resumes the thread. Some Java monitors, such as the buffer pool's, are shared with other
-     * simulations and with the JDK's own threads, and are held only briefly. If the thread blocks
-     * on a shared monitor, this method waits for the monitor within the same simulation step. A
-     * simulation run therefore does not depend on other activity in the process.
+     * Resumes the thread. The thread may block briefly on a Java monitor that is held outside this
+     * simulation, by another simulation or by a JDK thread. The buffer pool's monitor is one
+     * example. This method waits for the monitor without advancing the simulation, so that other
+     * activity in the process cannot affect a run.
      */
     private void resume(Runnable continuation) {
       continuation.run();

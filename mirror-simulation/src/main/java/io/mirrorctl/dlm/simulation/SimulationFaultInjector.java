@@ -349,7 +349,7 @@ final class SimulationFaultInjector {
     later(disk::heal);
   }
 
-  /** Makes all disks unavailable. The outage usually lasts no longer than an in-flight request. */
+  /** Makes all disks unavailable. The outage is usually no longer than a single disk request. */
   private void loseStorage() {
     Duration time =
         random.nextInt(4) == 0 ? randomDuration() : Duration.ofMillis(1 + random.nextInt(30));

@@ -14,7 +14,7 @@ final class SimulationFaultTriggers {
   enum Moment {
     /** Any request to a disk. */
     REQUEST,
-    /** The node writes client data that no disk has yet. */
+    /** The node is writing new client data, which has not reached any disk yet. */
     WRITE,
     /** The node copies between members. */
     COPYING,
@@ -33,8 +33,8 @@ final class SimulationFaultTriggers {
     }
 
     /**
-     * Returns whether this action matches {@code awaited}, the action that triggers a pending
-     * fault.
+     * Returns whether this action counts as the action that a pending fault is waiting for ({@code
+     * awaited}).
      */
     private boolean isOf(Moment awaited) {
       return this == awaited
@@ -73,8 +73,8 @@ final class SimulationFaultTriggers {
   }
 
   /**
-   * Schedules a fault for a node. The fault occurs soon after the node has performed the given
-   * action ({@code moment}) the given number of times ({@code count}).
+   * Schedules a fault for a node. The fault occurs soon after the node has performed the action
+   * {@code moment} a total of {@code count} times.
    *
    * @param host the node; any node if empty
    */

@@ -74,8 +74,8 @@ public record SimulationProfile(
     /** All clients use the same region. */
     TOGETHER,
     /**
-     * All clients use the same region, and each client resends its writes before the first attempt
-     * has completed.
+     * All clients use the same region. After a short random delay, a client sends a write a second
+     * time if the first attempt is still in flight.
      */
     TWICE,
     /** The clients of each node use a separate region, so that nodes do not set the same bits. */

@@ -14,9 +14,11 @@ import java.util.Optional;
 /**
  * A simulated fault that temporarily swaps a member disk for a different disk. First the member's
  * server goes down, then a different disk responds at the same address, and finally the correct
- * disk returns. A node's requests wait until the node has accepted a disk as the member.
+ * disk returns. Each node holds back its requests until it has confirmed that the responding disk
+ * is the member.
  *
- * <p>No node may mistake the substitute disk for the member, or the member for another disk.
+ * <p>Every node must reject the substitute disk, and must recognize the real member when it
+ * returns.
  */
 final class SwappedDiskFault {
   private static final Duration OUTAGE = Duration.ofMillis(300);
@@ -27,7 +29,7 @@ final class SwappedDiskFault {
    */
   private static final Duration OLD = Duration.ofSeconds(4);
 
-  /** The time that the array needs to finish excluding a member that is about to be failed. */
+  /** The time that the array needs to stop using a member once it has begun to fail that member. */
   private static final Duration SETTLED = Duration.ofSeconds(2);
 
   private final SimulatedCluster world;
@@ -93,8 +95,8 @@ final class SwappedDiskFault {
   }
 
   /**
-   * Starts the outage. Only one disk is down at a time, because a node needs the other disks to
-   * detect that a returning disk has missed writes.
+   * Starts the outage. Only one disk is down at a time. A node can tell that a returning disk has
+   * missed writes only by comparing it with the other disks.
    */
   private void startOutage() {
     if (world.isCalm()) {
@@ -138,9 +140,9 @@ final class SwappedDiskFault {
   }
 
   /**
-   * Checks that the member is excluded from the array after a node has accepted a wrong disk for
-   * that member. An excluded member's disk may return in any state, because the array rebuilds the
-   * disk.
+   * Called when a node has mistaken another disk for a member, and checks that the array no longer
+   * uses that member. Once a member is out of use, its contents do not matter, because the array
+   * rebuilds it when it returns.
    */
   private void checkMemberIsExcluded(SimulatedHost.Life life) {
     boolean isUsed =

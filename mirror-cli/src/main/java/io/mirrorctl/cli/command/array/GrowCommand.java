@@ -198,9 +198,9 @@ public final class GrowCommand extends ArraySubcommand {
   }
 
   /**
-   * Rejects a request to shrink the array if the new size has no unit. A missing unit is probably a
-   * mistake, because mdadm reads a size without a unit as KiB. The error message must therefore not
-   * suggest {@code --force}.
+   * Rejects a request to shrink the array if the new size has no unit. A user who omits the unit
+   * probably means KiB, as in mdadm, but mirrorctl reads the number as bytes. Because the size is
+   * probably a mistake, the error message must not suggest {@code --force}.
    */
   private void checkNoShrinkWithoutUnit(Console console) throws IOException, InterruptedException {
     String typed = command.findOption("--size").originalStringValues().getLast().strip();

@@ -197,8 +197,8 @@ public record NodeConfigFile(
   /**
    * Returns a warning for each given array whose entry has no {@code coherent} key. The {@code
    * --coherent} option does not apply to arrays in the configuration file, although a user may
-   * expect it to. Nodes of earlier releases ignore {@code --coherent} for arrays in the file, and
-   * all nodes must use the same setting.
+   * expect it to. Earlier releases ignore the option for those arrays, so applying it could give
+   * the nodes of one cluster different settings, which is not allowed.
    */
   public List<String> silentOnOrder(List<WantedArray> arrays) {
     return arrays.stream()

@@ -27,7 +27,8 @@ public final class TargetConfigParser {
   private static final String INITIATORS = "initiators";
 
   /**
-   * The keys of a target that are not command-line options, with their descriptions in Markdown.
+   * The configuration keys of a target that have no matching command-line option, with their
+   * descriptions in Markdown.
    */
   public static final ImmutableMap<String, String> KEYS =
       ImmutableMap.of(

@@ -55,7 +55,10 @@ record DifferingRange(SectorRange sectors, ImmutableIntArray groups) {
     return groups.stream().anyMatch(group -> group < 0);
   }
 
-  /** Returns whether the other range starts where this range ends and has the same groups. */
+  /**
+   * Returns whether the other range directly follows this range, and the same members agree with
+   * each other in both.
+   */
   boolean isContinuedBy(DifferingRange other) {
     return sectors.end() == other.sectors.start() && groups.equals(other.groups);
   }

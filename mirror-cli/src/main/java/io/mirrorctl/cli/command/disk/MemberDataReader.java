@@ -131,8 +131,8 @@ final class MemberDataReader {
   }
 
   /**
-   * A read of whole device blocks that supplies the data for one {@code Piece}. The requested data
-   * begins {@code skipped} bytes after the start of the first block.
+   * A read of whole device blocks that supplies the data for one {@code Piece}. The component
+   * {@code skipped} is the offset of the requested data within the first block, in bytes.
    */
   private record Part(Piece piece, int skipped, BlockSpan span) {}
 

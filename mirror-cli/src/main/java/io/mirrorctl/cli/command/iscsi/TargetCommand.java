@@ -172,7 +172,10 @@ public final class TargetCommand extends NodeRequestCommandGroup {
 
     @ArgGroup private Past past;
 
-    /** The mutually exclusive options that state where the disks came from. */
+    /**
+     * The mutually exclusive options that state whether a LUN's disks were moved from another node
+     * or copied from another LUN.
+     */
     static final class Past {
       @Option(
           names = "--moved",

@@ -22,8 +22,8 @@ import java.util.concurrent.TimeoutException;
 /**
  * The manager that runs the node in this process, from startup until a signal terminates the
  * process. If a signal arrives during startup, the node finishes assembling the current array and
- * then stops. The assembly may depend on other nodes and may never complete, so the manager waits
- * only for a limited time.
+ * then stops. The wait for that array has a time limit, because assembling it may depend on other
+ * nodes and may never finish.
  */
 final class NodeLifecycle {
   private static final System.Logger LOG = System.getLogger(NodeLifecycle.class.getName());

@@ -159,7 +159,7 @@ public final class ServeDiskCommand extends Subcommand {
 
   /**
    * Returns the state file of a block device. The file is named after the path that the operator
-   * typed, because that path may identify the same disk after a reboot.
+   * typed, which may stay valid across a reboot even if the kernel's device name changes.
    */
   static Path stateOf(Path typed, Path fences) throws CommandException {
     Path path = real(typed);

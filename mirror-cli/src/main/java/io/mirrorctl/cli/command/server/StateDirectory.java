@@ -28,9 +28,9 @@ final class StateDirectory {
   }
 
   /**
-   * Returns the state directory that is actually in use. In container images of earlier releases,
-   * the given directory was the home directory. Those images therefore kept their state in a
-   * subdirectory of {@code ours}.
+   * Returns the state directory that is actually in use. Container images of earlier releases used
+   * {@code ours} as the home directory. An earlier image therefore kept its state in a subdirectory
+   * of {@code ours}.
    */
   static Path inUse(Path ours) {
     Path earlier = ours.resolve(IN_HOME).resolve("mirrorctl");

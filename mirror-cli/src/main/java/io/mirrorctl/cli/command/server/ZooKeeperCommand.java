@@ -25,9 +25,9 @@ import picocli.CommandLine.Parameters;
     })
 public final class ZooKeeperCommand extends Subcommand {
   /**
-   * How long to wait for the ZooKeeper server to join a quorum before reporting readiness. Waiting
-   * for the quorum lets a rolling restart proceed one server at a time. Without a time limit, the
-   * first host to boot would hang while waiting for the other hosts.
+   * How long to wait for the ZooKeeper server to join a quorum before reporting readiness. Because
+   * each server waits for the quorum, a rolling restart takes down only one server at a time.
+   * Without a time limit, the first host to boot would hang while waiting for the other hosts.
    */
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(10);
 

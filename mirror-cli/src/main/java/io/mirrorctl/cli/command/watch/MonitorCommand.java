@@ -233,8 +233,8 @@ public final class MonitorCommand extends NodeSubcommand {
    */
   static final class ReportedProblems {
     /**
-     * The events that reset an array's reported problems, because the same problems may occur again
-     * afterwards.
+     * The events after which the monitor forgets which problems it has reported for an array, so
+     * that a recurrence is reported again.
      */
     private static final Set<String> RESET_EVENTS =
         Set.of("member-in-sync", "member-removed", "array-stopped");
@@ -252,7 +252,8 @@ public final class MonitorCommand extends NodeSubcommand {
     }
 
     /**
-     * Returns whether an event has not been shown yet. Events that report a change are always new.
+     * Returns whether an event has not been shown yet. Only events that describe a current state
+     * are suppressed as duplicates; an event that reports a change is always shown.
      */
     boolean isNew(NodeEvent event) {
       if (RESET_EVENTS.contains(event.event())) {

@@ -8,10 +8,9 @@ import java.io.IOException;
 import picocli.CommandLine.Option;
 
 /**
- * The {@code --test} option of commands that check a state. Without {@code --test}, a checking
- * command exits with status 1 in two cases: the check found a problem, or the check could not be
- * performed. The first release of mirrorctl likewise exited with status 1 for both a problem and a
- * failed check.
+ * The {@code --test} option of commands that check a state. Without {@code --test}, exit status 1
+ * means either that the check found a problem or that the check could not be performed. This
+ * default matches the behavior of the first release of mirrorctl.
  */
 public final class TestExitStatusOption {
   @Option(

@@ -23,7 +23,7 @@ final class BlkidProbe {
   private static final ImmutableSet<String> EXT = ImmutableSet.of("ext2", "ext3", "ext4");
 
   /**
-   * Types that mirrorctl detects itself and then examines more closely; see {@link
+   * The blkid signature types that mirrorctl detects with its own, more thorough checks; see {@link
    * DiskReuseDetector}.
    */
   private static final ImmutableSet<String> KNOWN_HERE =
@@ -35,9 +35,10 @@ final class BlkidProbe {
           "linux_raid_member");
 
   /**
-   * Signature types that must predate any valid md superblock on the same disk; see {@link
-   * DiskContentSignature#takesSector8}. Some of these signatures have only two bytes, and could
-   * match by coincidence.
+   * The signature types whose programs overwrite the location of the md superblock; see {@link
+   * DiskContentSignature#takesSector8}. If a disk has both a valid superblock and one of these
+   * signatures, the signature must be the older of the two. Some of these signatures have only two
+   * bytes, and could match by coincidence.
    */
   private static final ImmutableSet<String> OLDER =
       ImmutableSet.of(

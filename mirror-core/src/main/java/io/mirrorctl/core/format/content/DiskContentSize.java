@@ -28,8 +28,8 @@ public record DiskContentSize(String kind, long sectors) {
   private static final int MAX_GPT_TABLE_BYTES = 1 << 20;
 
   /**
-   * Returns the extent of the device's contents, or empty if they are not recognized. Metadata that
-   * describes more than the whole device is treated as stale.
+   * Returns how much of the device its contents occupy, or empty if the contents are not
+   * recognized. Metadata that claims a size larger than the device is treated as stale.
    *
    * @param sectorBytes the sector size that hosts see, which is the unit of an MBR
    */

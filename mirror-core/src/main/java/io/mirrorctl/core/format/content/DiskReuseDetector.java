@@ -14,16 +14,16 @@ import java.util.OptionalLong;
 
 /**
  * A detector of former member disks that may have been reused for something else, such as a
- * partition table or a storage pool. Reusing a disk often leaves the obsolete version 1.2
- * superblock intact.
+ * partition table or a storage pool. Reusing a disk often leaves its old md superblock (version
+ * 1.2) intact.
  *
  * <p>The detector examines only the areas that md does not write: the 4096 bytes before the
  * superblock, the gap before the data, and the space after the data. Anything within the data area
- * belongs to the array. Some formats overwrite the md superblock when they are created on a disk.
- * The detector ignores the signatures of those formats, because an intact superblock proves that
- * they are older than the array. The detector also ignores a storage pool whose last write predates
- * the array. An MBR counts as a sign of reuse unless the data in its partitions shows that it
- * predates the array; see {@link StaleMbrDetector}.
+ * belongs to the array. Some formats always overwrite the md superblock when they are created on a
+ * disk. If the superblock is intact, a signature of one of those formats must be older than the
+ * array, so the detector ignores it. The detector also ignores a storage pool that was last written
+ * before the array was created. An MBR counts as a sign of reuse, unless its partitions show that
+ * it is older than the array; see {@link StaleMbrDetector}.
  */
 public final class DiskReuseDetector {
   private static final SectorRange SUPERBLOCK =

@@ -42,8 +42,8 @@ public final class ExistingDataDetector {
 
   /**
    * Describes the contents of a disk like {@link #find}, but ignores any array that the disk
-   * belongs to. The disk may be a complete or partly initialized member of an array. The result
-   * does include any sign that a former member was later reused for other data.
+   * belongs to. The disk may be a complete or partly initialized member of an array. If a former
+   * member appears to have been reused for other data, that data is still reported.
    */
   public static Optional<String> findBesideArrays(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
@@ -87,10 +87,10 @@ public final class ExistingDataDetector {
   }
 
   /**
-   * Returns whether the disk has leftover member metadata but no superblock. Metadata is left over
-   * if the superblock was deliberately zeroed, or if the disk was being prepared as a member. This
-   * method looks for a bitmap just after the place where the superblock would be. To detect arrays
-   * that had no bitmap, this method also looks for an empty bad-block log.
+   * Returns whether the disk has leftover member metadata but no superblock. This happens if the
+   * superblock was deliberately zeroed, or if the disk was being prepared as a member. This method
+   * looks for a bitmap directly behind the superblock's usual location. To detect arrays that had
+   * no bitmap, this method also looks for an empty bad-block log.
    */
   private static boolean wasMember(AlignedReader reader) throws IOException {
     long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;

@@ -45,9 +45,9 @@ final class PartitionTables {
   }
 
   /**
-   * Describes the device's partition table if the table may have been written after the version 1.2
-   * superblock. Writing the superblock damages an existing GPT, so an intact GPT cannot be older
-   * than the superblock. The age of an MBR is inferred from its partitions.
+   * Describes the device's partition table, if that table may be newer than the md superblock
+   * (version 1.2). An intact GPT must be the newer of the two, because writing the superblock would
+   * have damaged it. The age of an MBR is inferred from the contents of its partitions.
    */
   static Optional<String> findBesideSuperblock(AlignedReader reader, Superblock member)
       throws IOException {
@@ -61,7 +61,7 @@ final class PartitionTables {
         : Optional.empty();
   }
 
-  /** Returns the partitions of an MBR on a member, regardless of their contents. */
+  /** Returns the partitions that a member's MBR lists, whatever those partitions contain. */
   static ImmutableSet<SectorRange> partitions(AlignedReader reader) throws IOException {
     return hasPartition(mbr(reader), type -> type != PROTECTIVE)
         ? MbrPartitions.list(reader)

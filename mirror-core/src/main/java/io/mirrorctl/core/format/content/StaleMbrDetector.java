@@ -13,25 +13,27 @@ import java.util.List;
 
 /**
  * A detector of obsolete MBRs, which are left over from before a disk joined the array. The
- * detector examines the contents at the start of each partition. An MBR is obsolete if it is
- * certain that no partition has been used since the disk joined the array. A partition counts as
+ * detector examines the contents at the start of each partition. An MBR is obsolete only if all its
+ * partitions have certainly been unused since the disk joined the array. A partition counts as
  * unused if it has no recognized contents. A partition also counts as unused if its file system is
- * older than the array or was created inside the array. Contents without a timestamp may be newer
- * than the array. If a clock was wrong, any contents may be newer than the array. {@link
+ * older than the array or was created inside the array. If the contents of a partition have no
+ * timestamp, the detector must assume that they may be newer than the array. If a clock was wrong,
+ * no timestamp can prove that a partition is older than the array. {@link
  * ForeignPartitionDataDetector} evaluates unrecognized data.
  *
- * <p>A partition often covers exactly the same sectors as the array's data. The file system in a
- * coinciding partition belongs to the array only in two cases.
+ * <p>A partition often covers exactly the same sectors as the array's data. A file system in those
+ * sectors could then belong to either the partition or the array. The detector attributes the file
+ * system to the array in only two cases.
  *
  * <ul>
- *   <li>The array was updated after the file system was created, so the partition cannot have been
- *       created later.
+ *   <li>The array was updated after the file system was created, which rules out that the partition
+ *       replaced the array.
  *   <li>The file system is too large for the partition.
  * </ul>
  *
  * <p>On most disks of Linux arrays, a partition begins well before the array's data. A partition is
- * unused if it is blank up to the start of the array's data. Whatever follows the blank area
- * belongs to the array.
+ * unused if it is blank up to the start of the array's data. Anything that the partition contains
+ * beyond that point belongs to the array.
  */
 final class StaleMbrDetector {
   /** The earliest plausible time. Clocks that were never set start at 1970, 1980 or 2000. */
@@ -81,9 +83,8 @@ final class StaleMbrDetector {
   }
 
   /**
-   * Returns whether a partition is unused. A partition is unused if it is blank at both ends. If a
-   * partition starts before the array's data, a blank beginning is enough for it to count as
-   * unused.
+   * Returns whether a partition is unused. A partition is unused if it is blank at both ends. A
+   * partition that starts before the array's data area needs to be blank only at its beginning.
    */
   private boolean isUnused(SectorRange place, AlignedReader partition) throws IOException {
     long ownSectors = member.dataOffset() - place.start();
@@ -127,10 +128,11 @@ final class StaleMbrDetector {
   }
 
   /**
-   * Returns whether the file system is known to have been used only through the array. After a
-   * crash, a file system on the array may have a later write time than the array's last update. A
-   * crash also leaves the file system marked as mounted. A direct mount of the partition to rescue
-   * data leaves no mounted mark, because the user unmounts the partition afterwards.
+   * Returns whether the file system is known to have been used only through the array. If the file
+   * system was written after the array's last update, either the array crashed or someone mounted
+   * the partition directly to rescue data. The file system's "mounted" flag distinguishes a crash
+   * from a rescue. A crash leaves that flag set, whereas a user who rescues data clears it by
+   * unmounting the partition.
    */
   private boolean belongsToArray(FileSystemAge found) {
     boolean stopped = member.isClean() && !member.has(SuperblockFeature.CLUSTERED);

@@ -34,7 +34,10 @@ record UnusedMemberRanges(ImmutableList<SectorRange> ranges) {
     return nearEnds(List.of(new SectorRange(0, Math.max(0, deviceSectors))), deviceSectors);
   }
 
-  /** Returns the ranges of a disk that is about to become a member, before anything is written. */
+  /**
+   * Returns the unused ranges of a disk that is about to become a member and has not been written
+   * to yet.
+   */
   static UnusedMemberRanges before(long dataOffset, long deviceSectors) {
     return nearEnds(
         List.of(

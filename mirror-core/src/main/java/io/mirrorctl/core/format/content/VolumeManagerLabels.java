@@ -52,9 +52,9 @@ final class VolumeManagerLabels {
   }
 
   /**
-   * Returns whether an LVM volume group's metadata overlaps the given range. The LVM label in the
-   * given sector supplies the location of the metadata. The caller passes a range that now holds
-   * non-LVM data.
+   * Returns whether an LVM volume group's metadata overlaps the given range. The location of the
+   * metadata is read from the LVM label in the given sector. The given range must be one that now
+   * holds data other than LVM's.
    */
   static boolean lvmTextWasIn(AlignedReader reader, long sector, SectorRange range)
       throws IOException {

@@ -49,7 +49,7 @@ public final class ArrayAutoAssembler {
   private static final System.Logger LOG = System.getLogger(ArrayAutoAssembler.class.getName());
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10));
 
-  /** How long after its start the node expects disks to appear. */
+  /** How long a newly started node expects more disks to appear. */
   private static final long DISK_WAIT_MILLIS = DegradedStartPolicy.GRACE_PERIOD.toMillis();
 
   private static final Backoff STARTUP_BACKOFF =
@@ -74,8 +74,8 @@ public final class ArrayAutoAssembler {
   private final Map<String, WantedArray> adopted = new ConcurrentSkipListMap<>();
 
   /**
-   * The arrays whose last assembly failed for a reason that a degraded start cannot resolve.
-   * Guarded by {@link #scanning} for writing.
+   * The arrays that failed to assemble and need an operator, because starting them degraded would
+   * not help. Guarded by {@link #scanning} for writing.
    */
   private final Set<String> needOperator = ConcurrentHashMap.newKeySet();
 

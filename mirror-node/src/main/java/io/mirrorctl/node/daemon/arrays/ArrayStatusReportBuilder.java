@@ -191,7 +191,10 @@ public final class ArrayStatusReportBuilder {
     return sync.work().equals(CHECKSUMS);
   }
 
-  /** Returns whether a missing disk has to come back because no spare can replace it. */
+  /**
+   * Returns whether the array is degraded and has too few working disks, including spares, to fill
+   * all of its roles.
+   */
   private static boolean lacksDisks(ArrayStatus status) {
     return status.degraded()
         && status.members().stream()

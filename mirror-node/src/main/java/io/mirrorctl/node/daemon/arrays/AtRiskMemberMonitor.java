@@ -71,8 +71,8 @@ public final class AtRiskMemberMonitor {
   }
 
   /**
-   * A member that would not survive a restart. The {@code fault} text is worded to follow the
-   * disk's name in a message.
+   * A member that still works but would be lost at a restart, such as a deleted file. The {@code
+   * fault} text is the rest of a sentence that begins with the disk's name.
    */
   public record Risk(String disk, String fault, String advice) {}
 
@@ -86,7 +86,8 @@ public final class AtRiskMemberMonitor {
   }
 
   /**
-   * Returns the fault and the advice for each member at risk, as text that follows the disk's name.
+   * Returns a description of the fault and some advice for each member at risk. Each text is worded
+   * to be printed after the disk's name.
    */
   public Map<String, String> byDisk() {
     Map<String, String> risks = new TreeMap<>();

@@ -91,9 +91,8 @@ public final class AutomaticReAddStarter {
     }
 
     /**
-     * Finds a member that the operator excluded when the array started. A disk does not count as
-     * excluded if the assembly searched for it without success. A disk that the assembly could not
-     * find has merely become available too late.
+     * Looks for a disk that the operator deliberately left out when starting the array. A disk that
+     * the assembly looked for but did not find was merely late, so it does not count as left out.
      */
     @Override
     public Optional<DiskId> findExcluded(DiskId disk) {
@@ -101,9 +100,9 @@ public final class AutomaticReAddStarter {
     }
 
     /**
-     * Searches for a disk under other names, unless the last search was too recent. The search
-     * finds a device that was renamed. A regular file that the configuration does not name is
-     * treated as a copy and ignored.
+     * Searches for a disk under other names, unless the last search was too recent. This lets the
+     * node find a disk whose device name has changed. A matching regular file is ignored as a
+     * probable copy, unless the configuration names it.
      */
     private Optional<DiskId> searchIfDue(DiskId disk) {
       Long last = searchedAt.get(disk.uuid());

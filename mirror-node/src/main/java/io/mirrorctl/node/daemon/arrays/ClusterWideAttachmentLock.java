@@ -28,12 +28,14 @@ import java.util.function.Function;
 
 /**
  * The lock that determines which client has attached a clustered array. The lock is named {@code
- * attached} in the array's lockspace. If a node's client has attached the array, that node holds
- * the lock in PW mode. A node first acquires the lock in EX mode. The EX request waits until the
- * previous client's node has released the lock or can no longer write. The value block records the
- * last client: 16 bytes of ID, the name, and 8 bytes for the number of the claim. If a node dies
- * while holding PW, the lockspace marks the value block as invalid. This class uses the value block
- * even if it is marked as invalid, because the block still contains the dead node's last value.
+ * attached} in the array's lockspace. While a client has the array attached, the node that serves
+ * it holds the lock in protected write (PW) mode. Before switching to PW mode, a node acquires the
+ * lock in exclusive (EX) mode. EX mode is granted only when the node that served the previous
+ * client has released the lock or can no longer write. The lock's value block records the last
+ * client: its ID (16 bytes), its name, and the sequence number of its claim on the array (8 bytes).
+ * If a node dies while holding the lock in PW mode, the lockspace marks the value block as invalid.
+ * An invalid value block is still used, because it contains the last value that the dead node
+ * wrote.
  */
 final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
@@ -49,7 +51,10 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   @GuardedBy("this")
   private Claim own = Claim.NONE;
 
-  /** The most recent request on the lock. The lock accepts only one request at a time. */
+  /**
+   * The result of the most recent request for the cluster lock. The lock accepts only one request
+   * at a time.
+   */
   @GuardedBy("this")
   private CompletableFuture<LockOutcome> last =
       CompletableFuture.completedFuture(new LockOutcome.Released());
@@ -125,8 +130,9 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   }
 
   /**
-   * Notifies the lock's current client that another node is waiting. This method then requests the
-   * lock again, because the lock manager reports only one blocked request per grant.
+   * Notifies the client that holds the lock that another node is waiting. The lock manager sends
+   * only one such notification per grant, so this method then requests the lock again to receive
+   * the next one.
    */
   private void onBlockingRequest() {
     Optional<Runnable> holder;
@@ -141,7 +147,10 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
     }
   }
 
-  /** Releases the lock as soon as possible. The next request waits for the release. */
+  /**
+   * Releases the lock as soon as possible. The next request for the lock waits until the release
+   * has completed.
+   */
   @Override
   public synchronized void release(boolean detached) {
     wanted = Optional.empty();

@@ -43,9 +43,10 @@ public final class DegradedStartPolicy {
   }
 
   /**
-   * Casts this node's vote on which members are current, and returns whether a degraded start is
-   * due. Called after an array has failed to start. The node repeats the safety check during the
-   * degraded start, once it holds the array's {@code token} lock.
+   * Returns whether it is time to start the array without its missing disks. Called after an array
+   * has failed to start. This method also publishes this node's vote on which members are up to
+   * date. During the degraded start, the node checks again that the start is safe, this time while
+   * holding the array's {@code token} lock.
    *
    * @param sinceMillis when the node began to wait for the array
    * @throws IOException if the start is due but cannot be proven safe; the message gives the reason

@@ -18,14 +18,15 @@ import java.util.Set;
 import java.util.stream.Stream;
 
 /**
- * An archive of the data that is overwritten during the recovery of an array. Data is archived if
- * the recovery overwrites it without proof that it is wrong. Each file is named {@code
+ * An archive of the data that is overwritten during the recovery of an array. Recovery archives a
+ * copy before overwriting it, unless the copy is proven to be wrong. Each file is named {@code
  * FIRST-LAST.DEVICE_UUID} after its sector range and its member disk. The files contain client
  * data, so only the user that runs the node can access the directory.
  *
- * <p>When the archive is full, it deletes the oldest files that were saved before the array was
- * last assembled. The archive saves only a limited amount of data each time the array is assembled.
- * Without a limit, archiving would slow down the resync after a power failure under heavy load.
+ * <p>When the archive is full, it deletes its oldest files, but never those saved since the array
+ * was last assembled. The archive saves only a limited amount of data each time the array is
+ * assembled. Without a limit, archiving would slow down the resync of an array that was busy when
+ * the power failed.
  *
  * <p>Threading: one thread at a time.
  */

@@ -27,10 +27,10 @@ import java.util.function.Supplier;
 
 /**
  * A locator that finds a disk on this node when another node is adding the disk to an array. The
- * adding node announces the disk to this node. The locator tries three places: the location that
- * the operator specified, the disk's name on the adding node, and this node's scan paths. A disk is
- * identified by its device UUID. The adding node keeps repeating its request, so an announcement
- * expires once the requests stop.
+ * node that adds the disk first announces it to this node. The locator tries three places: the
+ * location that the operator specified, the name that the other node uses for the disk, and this
+ * node's scan paths. A disk is identified by its device UUID. The other node repeats its request
+ * while it is trying to add the disk, and the locator forgets the disk once the requests stop.
  *
  * <p>Threading: thread-safe.
  */
@@ -160,9 +160,9 @@ public final class PeerAddedDiskLocator {
   }
 
   /**
-   * Searches all block devices of the host for a new disk. A new disk's UUID was generated moments
-   * ago, so no copy of the disk can have that UUID. The search rejects a disk that was a member
-   * before, because copies of that disk may exist.
+   * Searches all block devices of the host for a new disk. The search by UUID is safe for a new
+   * disk, because its UUID was generated moments ago and cannot have been cloned yet. A disk that
+   * was a member before is rejected, because clones with the same UUID may exist.
    */
   private Optional<String> onHost(DiskFinder.Announcement announcement) {
     if (!announcement.disk().startsWith("/dev/")) {

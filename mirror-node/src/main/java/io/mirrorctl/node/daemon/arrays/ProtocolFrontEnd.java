@@ -35,8 +35,8 @@ public interface ProtocolFrontEnd extends Closeable {
   List<Endpoint> addresses();
 
   /**
-   * Returns this front end's part of the line that the node prints when it is ready to serve. Each
-   * field starts with a space.
+   * Returns the text that this front end adds to the node's "ready" line, which is printed when the
+   * node starts serving. Each field in the text starts with a space.
    */
   String readyWords();
 

@@ -103,8 +103,8 @@ public final class RestartStateRecorder {
 
   /**
    * Returns the lock that lets only one host attach an array. The lock remembers which host last
-   * attached the array, even across a restart of the node. For a shared array, the cluster records
-   * the attached host, and this node's local record is invalidated.
+   * attached the array, even across a restart of the node. For a shared array, the cluster keeps
+   * track of the attached host, so this method invalidates the node's own record of that host.
    */
   public ExclusiveClientAttachLock attachLock(RunningArray array) {
     if (array.shared().isPresent()) {

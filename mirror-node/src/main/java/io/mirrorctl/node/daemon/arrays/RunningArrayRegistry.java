@@ -165,8 +165,8 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Advances the age of all requests in flight by one generation, so that long-running requests can
-   * be detected.
+   * Updates the age tracking for the requests in flight on all arrays and disks, so that
+   * long-running requests can be detected.
    */
   public void turn() {
     running.values().forEach(array -> array.clients().inFlight().advanceGeneration());
@@ -337,9 +337,9 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Loads the damage record of an array that has no checksums, so that writes still clear the
-   * recorded damage. If the record were not loaded, outdated damage entries would reappear when
-   * checksums are turned on again.
+   * Loads the record of damaged sectors for an array that has no checksums, so that overwriting a
+   * sector still removes it from the record. Otherwise, sectors that have since been overwritten
+   * would be listed as damaged when checksums are turned on again.
    */
   private static void loadDamage(RunningArray array) {
     if (array.mirror().checksums().status().isEmpty()) {
@@ -557,7 +557,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
     }
   }
 
-  /** An action that schedules a change to be applied when an array stops. */
+  /** A callback that schedules a change to an array, to take effect when the array stops. */
   @FunctionalInterface
   public interface StopChange {
     void plan(MirrorArray array) throws IOException;

@@ -20,14 +20,17 @@ final class UnflushedWriteTracker<T> {
   private long reported;
 
   /**
-   * The device whose write-loss counter was read most recently, or null if there is none. The field
-   * {@code ofCounted} holds the value that was read.
+   * The device whose count of write losses was read most recently, or null if there is none. The
+   * count itself is stored in {@code ofCounted}.
    */
   private T counted;
 
   private long ofCounted;
 
-  /** The sum of the write-loss counters of the current device and all earlier devices. */
+  /**
+   * The total number of times that writes were lost on the current device and on the devices that
+   * it replaced.
+   */
   private long sum;
 
   /**

@@ -213,7 +213,10 @@ final class ArrayManagementCommands {
     return change(array, () -> checksums.change(array, request));
   }
 
-  /** Specifies the location of a disk that another node is adding. */
+  /**
+   * Tells this node where to find a disk that another node is adding, or that the disk is missing
+   * here.
+   */
   RunningArray confirm(NodeRequest.Confirm request) throws IOException {
     RunningArray array = changeable(request.array());
     if (request.disk().isPresent()) {
@@ -328,8 +331,8 @@ final class ArrayManagementCommands {
 
   /**
    * Opens a disk and hands it to the array. Adding a disk to a clustered array may take a long
-   * time. Other commands can therefore run during the addition, and the array itself refuses
-   * conflicting changes.
+   * time, so it does not block other commands. If another command makes a conflicting change in the
+   * meantime, the array itself refuses that change.
    */
   private RunningArray addDisk(
       RunningArray array,

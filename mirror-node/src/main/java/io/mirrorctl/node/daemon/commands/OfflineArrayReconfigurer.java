@@ -18,7 +18,7 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * The changes that can be applied only to a stopped array. A change sets either the bitmap type or
+ * The component that changes the settings for which an array must be stopped: the bitmap type and
  * the logical block size. The bitmap type determines which nodes may use the array. Clients rely on
  * the logical block size. No other node uses the array during the change, and the array is
  * reassembled afterwards.
@@ -61,8 +61,8 @@ record OfflineArrayReconfigurer(
   }
 
   /**
-   * Records the sector size, and returns the restarted array. The method also records an unchanged
-   * size, so that the current size counts as confirmed.
+   * Records the sector size, and returns the restarted array. The size is recorded even if it has
+   * not changed, which lets an operator confirm the current size.
    */
   RunningArray change(RunningArray array, NodeRequest.ChangeSectorSize request)
       throws IOException, InterruptedException {

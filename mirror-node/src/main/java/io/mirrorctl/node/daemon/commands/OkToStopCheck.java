@@ -23,8 +23,8 @@ import java.util.concurrent.ConcurrentHashMap;
 
 /**
  * The implementation of {@code ok-to-stop}. The check verifies that each clustered array of this
- * node would survive the shutdown of this host. Each array must still have an up-to-date copy, a
- * serving node and a ZooKeeper majority.
+ * node would survive the shutdown of this host. Without this host, each array must still have an
+ * up-to-date copy and a node that serves it, and ZooKeeper must still have a majority.
  *
  * <p>Threading: any thread. A check can block for several seconds.
  */

@@ -102,8 +102,8 @@ record RunningConfig(
 
   /**
    * Returns the configuration entry for an array. The {@code run} setting, which allows a start
-   * with missing disks, is copied from the existing configuration. A single start with a missing
-   * disk does not imply that later starts may also omit disks.
+   * with missing disks, is copied from the existing configuration. Having started the array once
+   * with a missing disk does not mean that this is allowed for all later starts.
    */
   private WantedArray wanted(NodeRequest.Assemble array, List<String> disks, Optional<UUID> uuid) {
     boolean run = configured(array.array()).filter(WantedArray::run).isPresent();

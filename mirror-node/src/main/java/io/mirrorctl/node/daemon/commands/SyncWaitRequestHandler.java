@@ -123,8 +123,8 @@ record SyncWaitRequestHandler(
 
   /**
    * Returns whether the array has reached the requested state and stays in that state. A shared
-   * array is checked twice, because the copying after a node's death starts only after a short
-   * delay.
+   * array is checked a second time after a pause, because a resync does not start immediately when
+   * a node dies.
    */
   private boolean hasReachedStably(RunningArray array, NodeRequest.Wait.Until until)
       throws IOException, InterruptedException {

@@ -122,8 +122,8 @@ public final class NodeClient {
   }
 
   /**
-   * Fails early if the socket does not exist. Failing early avoids encoding the request, which
-   * takes a third of a command's run time.
+   * Throws an exception if the control socket does not exist. The check runs before the request is
+   * encoded, because encoding takes a third of a command's run time.
    */
   private void checkExists() throws CommandException {
     ControlSocket.checkLength(socket);

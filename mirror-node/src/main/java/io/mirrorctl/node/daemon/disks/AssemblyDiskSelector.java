@@ -20,10 +20,11 @@ import java.util.function.Predicate;
 
 /**
  * A selector that chooses the disks from which an array is started. This class also performs every
- * check that can reject the chosen disks. Disk names only tell the selector where to search. A
- * disk's name can change from boot to boot, and the configuration may not list replacement disks.
- * The superblocks and the node's own records determine which disks are chosen. The selector neither
- * opens nor changes any disk, and gets all its information from one {@link DiskCatalog.Survey}.
+ * check that can reject the chosen disks. Disk names only tell the selector where to search. Names
+ * are unreliable, because they can change from boot to boot and the configuration may not list
+ * replacement disks. The superblocks and the node's own records determine which disks are chosen.
+ * The selector neither opens nor changes any disk, and gets all its information from one {@link
+ * DiskCatalog.Survey}.
  *
  * <p>The role and state of each selected disk are determined later, during assembly. The assembly
  * rereads the disks at a point when no other node can change them.
@@ -36,7 +37,9 @@ public final class AssemblyDiskSelector {
   private final String name;
   private final DiskCatalog.Survey look;
 
-  /** The members of any array that were found on the disks of the request. */
+  /**
+   * The array members found among the disks that the request names, whichever array they belong to.
+   */
   private final ScannedDiskSet named;
 
   private final List<String> notices = new ArrayList<>();
@@ -103,12 +106,12 @@ public final class AssemblyDiskSelector {
   // Step 1: identify the array.
 
   /**
-   * Identifies the requested array. This method prefers an array that has the requested name in its
-   * superblocks, or that last ran on this node under that name. If no array matches the name, this
-   * method falls back to the array on the named disks, because an array may be assembled under any
-   * name. This method does not fall back to the named disks if there is evidence that disk names
-   * have been swapped. The result is empty if the disks contain no array, or if they contain
-   * several arrays and none has the requested name.
+   * Identifies the requested array. This method first looks for an array that has the requested
+   * name in its superblocks, or that last ran on this node under that name. If no array matches,
+   * this method uses whichever array is on the specified disks, because an array may be assembled
+   * under any name. The specified disks are not trusted if there is evidence that their device
+   * names now refer to other disks. The result is empty if the disks contain no array. The result
+   * is also empty if the disks contain several arrays and none has the requested name.
    */
   private Optional<UUID> findArray() throws ArrayException {
     List<UUID> called = named.arraysNamed(name);
@@ -150,9 +153,9 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Detects whether the disks of the requested array have been renamed. This method looks up which
-   * array last ran on this node under the requested array name and disk names. If the array that it
-   * finds is now on other disks, this method returns that array's UUID.
+   * Detects whether the disks of the requested array have been renamed. This method looks up the
+   * array that this node last ran with the same array name and disk names. If that array's disks
+   * now have other names, the result is the array's UUID.
    */
   private Optional<UUID> moved() throws ArrayException {
     Optional<LastKnownDisks.Last> last =
@@ -240,7 +243,10 @@ public final class AssemblyDiskSelector {
         .map("this node has another array in use as %s"::formatted);
   }
 
-  /** Returns whether the startup entry refers to another array with the same name. */
+  /**
+   * Returns whether an entry in the list of startup arrays refers to a different array that has the
+   * same name.
+   */
   private boolean hasAnother(StartupAssemblyList.Entry entry, UUID array) {
     List<UUID> own =
         look.at(entry).filter(found -> found.arrayName().equals(entry.name())).arrays();
@@ -248,11 +254,12 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Refuses to start an array under a name that belongs to a different array on the visible disks.
-   * A name conflict suggests that disk names have been swapped. As an exception, the start is
-   * allowed if the operator has substituted the array deliberately. A substitution counts as
-   * deliberate if the node knows the requested name and has never run this array under its original
-   * name.
+   * Refuses to start an array under a name that another array on the visible disks already has. If
+   * two arrays compete for one name, their disk names have probably been swapped. The start is
+   * still allowed if the operator has deliberately put this array in the other array's place. This
+   * method assumes that the operator did so if two conditions hold. First, the node has a record of
+   * an array with the requested name. Second, the node has never run this array under the name in
+   * its superblocks.
    */
   private void refuseIfRequestedNameExists(FoundMember only) throws ArrayException {
     if (look.last(name).isPresent() && last(only.arrayName(), only.array()).isEmpty()) {
@@ -353,10 +360,10 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Excludes disks that are copies of members. If the real member cannot be identified, all
-   * duplicates stay selected, and the assembly later refuses them. Assembly would overwrite a disk
-   * that holds an older state of a member. The operator must therefore name an outdated disk
-   * explicitly to use it.
+   * Excludes disks that are copies of members. If the original cannot be told from its copies, all
+   * of them stay selected, and the assembly later refuses them. An outdated copy of a member is
+   * excluded too, because assembly would overwrite it. To use an outdated disk anyway, the operator
+   * must name it explicitly.
    */
   private void excludeCopies(List<String> noted) {
     ScannedDiskSet all = members;
@@ -382,11 +389,11 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Returns the additional members that the request did not name. A known disk is included if a
-   * member's superblock refers to it, directly or through other disks. A disk with a
+   * Returns the additional members that the request did not name. Starting from the named members,
+   * this method repeatedly adds the known disks that their superblocks refer to. A disk with a
    * kernel-assigned name needs extra evidence of membership, because the name may refer to a
-   * different disk after a reboot. If the node knows the array, any disk of the host is a
-   * candidate.
+   * different disk after a reboot. If the node already knows the array, the search extends to all
+   * disks of the host.
    */
   private ScannedDiskSet unnamedMembers(UUID array, boolean isWanted) {
     ScannedDiskSet known = look.known().ofArray(array);
@@ -423,9 +430,9 @@ public final class AssemblyDiskSelector {
   /**
    * Refuses to start the array if all selected disks had been marked as failed on this node. A
    * failed disk's own superblock does not show the failure, because nothing is written to a failed
-   * disk. Other nodes may have kept the array running with the failed disk as its only member. If
-   * the disk became the only member, its superblock records that change and lists no other disk as
-   * missing.
+   * disk. A disk that failed on this node may nevertheless be current, if other nodes kept the
+   * array running on that disk alone. The superblock of a disk that became the only member records
+   * this change, and lists no other disk as missing.
    */
   private void refuseFailedMembers(UUID array) throws ArrayException {
     Optional<LastKnownDisks.Last> last = last(name, array).filter(of -> !of.holders().isEmpty());
@@ -457,9 +464,9 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Refuses to start the array if a named disk cannot be a member. The error message never
-   * recommends a disk that was replaced. Members that are merely missing are handled later, when
-   * the array is assembled.
+   * Refuses to start the array if a disk that the request names cannot be a member. The advice in
+   * the error message never suggests using a disk that has been replaced. Members that are merely
+   * missing are handled later, when the array is assembled.
    *
    * @param isOutdated whether the request names disks that no longer belong to the array
    */
@@ -523,7 +530,8 @@ public final class AssemblyDiskSelector {
 
   /**
    * Refuses to start the array if a selected disk cannot be opened and is newer than the other
-   * disks. The newer disk is open in another process, which may have used it to start the array.
+   * disks. In that case, another process has the newer disk open and may have started the array on
+   * it.
    *
    * @param own the disk's superblock, read after the other disks were opened
    */

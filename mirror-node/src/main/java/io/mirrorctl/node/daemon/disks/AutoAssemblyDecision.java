@@ -208,8 +208,8 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
   }
 
   /**
-   * Rejects an array that was created on another host. Another host that sees the same disks may be
-   * using the array, and nothing on the disks would reveal that use.
+   * Rejects an array that was created on another host. If another host shares the disks, it may be
+   * using the array without leaving any sign on them.
    */
   private static Optional<Verdict> otherHost(
       MemberDiskScanner.FoundMember member, List<String> disks, ScanningNode looker) {

@@ -106,10 +106,7 @@ public record DiskCatalog(
       return host.get();
     }
 
-    /**
-     * Returns the members found on additional disks, which are in the same directories as the disks
-     * that were named.
-     */
+    /** Returns the members found on other disks in the same directories as the named disks. */
     ScannedDiskSet beside() {
       return beside.get();
     }

@@ -86,8 +86,9 @@ public final class DiskOpener {
   }
 
   /**
-   * Opens a disk. The access mode restricts other users of files, block devices and the exports of
-   * disk servers. Other NBD servers let any client write.
+   * Opens a disk. The access mode limits what other processes may do with the disk, provided that
+   * it is a file, a block device or the export of a mirrorctl disk server. Third-party NBD servers
+   * let any client write.
    *
    * @param disk the name as {@link #name} returns it
    */

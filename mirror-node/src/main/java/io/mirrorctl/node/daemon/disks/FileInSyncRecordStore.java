@@ -32,8 +32,8 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
   private final Executor writer;
 
   /**
-   * The latest copy for each array. These copies take precedence over the files, which may lag
-   * behind. An empty value marks a discarded copy.
+   * The latest in-sync record of each array. These records take precedence over the files, which
+   * may lag behind. An empty value means that the array's record has been discarded.
    */
   private final Map<UUID, Optional<String>> latest = new ConcurrentHashMap<>();
 
@@ -54,8 +54,8 @@ public final class FileInSyncRecordStore implements LocalInSyncRecordStore {
   }
 
   /**
-   * Discards this node's copy of an array's in-sync record. Without a copy, this node no longer
-   * confirms the in-sync record.
+   * Discards this node's copy of the record that lists an array's in-sync disks. Without its own
+   * copy, this node can no longer confirm that the cluster's record is up to date.
    */
   public void discard(UUID array) {
     replace(array, Optional.empty());

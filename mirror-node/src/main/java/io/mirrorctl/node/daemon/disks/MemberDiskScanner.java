@@ -123,17 +123,17 @@ public final class MemberDiskScanner {
     }
 
     /**
-     * Returns whether the other disk shows that the array has changed since this disk was last
-     * updated.
+     * Returns whether this disk has missed changes to the array that the other disk has recorded.
      */
     boolean isOlderThan(FoundMember other) {
       return superblock.events() < other.superblock.events() || lacksWritesOf(other);
     }
 
     /**
-     * Returns whether this disk is older than the other disk, judging only by the write counters
-     * (traces) in their bitmap slots. Event counts are ignored, because a disk may miss the latest
-     * update in a crash.
+     * Returns whether this disk has missed writes that the other disk has received. The comparison
+     * uses only the traces, which are counters in the bitmap slots that advance while the array is
+     * written. Event counts are not compared, because a crash can leave an up-to-date disk without
+     * the latest superblock update.
      */
     boolean lacksWritesOf(FoundMember other) {
       return IntStream.range(0, Math.min(traces.size(), other.traces.size()))
@@ -263,8 +263,8 @@ public final class MemberDiskScanner {
   }
 
   /**
-   * Sets the patterns of the remembered arrays, which are searched in addition to the configured
-   * ones.
+   * Sets the paths or patterns at which the disks of remembered arrays are found. Scans search
+   * these locations as well as the configured ones.
    */
   public void setRememberedDisks(List<String> disks) {
     remembered = List.copyOf(disks);

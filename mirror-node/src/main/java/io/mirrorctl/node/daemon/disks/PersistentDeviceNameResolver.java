@@ -32,8 +32,8 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
   private static final Pattern UNSUITABLE = Pattern.compile("(sr|fd|zram)\\d+");
 
   /**
-   * Matches names that udev derives from the contents of a disk. A copy of the disk gets the same
-   * names.
+   * Matches names that udev derives from the contents of a disk. These names are not unique,
+   * because a clone of the disk has the same ones.
    */
   private static final Pattern CONTENT_DERIVED =
       Pattern.compile("(lvm-pv-uuid|md-uuid|md-name)-.*");
@@ -71,8 +71,8 @@ public record PersistentDeviceNameResolver(Path dev, Path sys) {
   }
 
   /**
-   * Returns the given names without the kernel-assigned ones. If all names are kernel-assigned,
-   * returns the list unchanged.
+   * Returns the given disk names, leaving out kernel-assigned names such as {@code /dev/sdb}. If
+   * all names are kernel-assigned, returns the list unchanged.
    */
   List<String> persistent(List<String> disks) {
     List<String> lasting = disks.stream().filter(disk -> !isKernelAssigned(disk)).toList();

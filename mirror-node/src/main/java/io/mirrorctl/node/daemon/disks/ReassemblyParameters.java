@@ -16,8 +16,9 @@ import java.util.UUID;
  * The parameters for automatically reassembling an array that was in use. The parameters list the
  * originally requested disks and every disk that has belonged to the array since. Former members
  * are listed because they may have been re-added in the meantime. The options {@code --run} and
- * {@code --force} are not repeated, because they were an operator's one-time decision. Other nodes
- * may since have written to a disk that is not available now.
+ * {@code --force} are not repeated, because they were an operator's one-time decision. Forcing the
+ * start again would be unsafe, because other nodes may have written newer data to a disk that is
+ * now missing.
  *
  * @param array the array's UUID
  * @param spares the disks that no superblock requires, which are listed so that the reassembly
@@ -27,8 +28,8 @@ public record ReassemblyParameters(
     NodeRequest.Assemble request, UUID array, ImmutableSet<String> spares) {
 
   /**
-   * Returns a copy that does not wait for spares. A spare may be gone permanently, and can be added
-   * again later.
+   * Returns a copy that does not wait for spares. A missing spare might never return, and if it
+   * does, it can be added again.
    */
   public ReassemblyParameters withoutSpares() {
     return new ReassemblyParameters(request, array, ImmutableSet.of());
@@ -36,8 +37,8 @@ public record ReassemblyParameters(
 
   /**
    * Returns a request to reassemble the array from the disks that are currently readable and still
-   * belong to it. An unreadable disk is omitted if the superblocks of the other disks do not expect
-   * it to be present. This method blocks.
+   * belong to it. An unreadable disk is omitted if the other disks' superblocks show that it is not
+   * expected to be present. This method blocks.
    *
    * @throws IOException if an unreadable disk is expected or was a spare; the message says why the
    *     disk cannot be read

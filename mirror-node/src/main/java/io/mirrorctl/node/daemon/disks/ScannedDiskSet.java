@@ -122,8 +122,8 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns the numbers of the disks that the freshest superblock expects and that are not in this
-   * set.
+   * Returns the device numbers of the members that are missing from this set, according to the most
+   * recent superblock.
    */
   Set<Integer> absent() {
     Set<Integer> absent = new TreeSet<>();
@@ -140,7 +140,7 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
     return absent;
   }
 
-  /** Returns whether the array expects no other disk. */
+  /** Returns whether this set contains every disk that the array expects. */
   boolean isComplete() {
     return freshest().isPresent() && absent().isEmpty();
   }
@@ -189,8 +189,8 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns the array members that this set lacks and that the set {@code others} contains. A disk
-   * is omitted if several copies of it exist.
+   * Returns the disks in {@code others} that are members of the array but are missing from this
+   * set. A disk is omitted if several copies of it exist.
    */
   ScannedDiskSet missedAmong(ScannedDiskSet others) {
     Optional<Superblock> freshest = freshest();
@@ -218,9 +218,9 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns the original among disks with the same device UUID, or several disks if the original
-   * cannot be identified. The superblocks cannot show which disk is the original, because a copy
-   * may look newer after being used in a test.
+   * Picks the original from several disks that have the same device UUID. If the original cannot be
+   * told from its copies, the result contains several disks. The newest superblock does not
+   * identify the original, because a copy looks newer once it has been used, for example in a test.
    *
    * @param noted the names of the array's disks when it was last in use on this node
    */
@@ -233,8 +233,8 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
 
   /**
    * Returns the disks that have missed writes although their superblocks are up to date. Each
-   * returned disk is either a member that was restored from a snapshot, or a copy of a member that
-   * is no longer present. Disks with an outdated superblock are not returned, because the assembly
+   * returned disk is either a member that was restored from a snapshot, or a copy whose original is
+   * no longer present. Disks with an outdated superblock are not returned, because the assembly
    * itself detects them.
    *
    * @param noted see {@link #originals}
@@ -259,11 +259,11 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns additional members that were not specified by name, for example because a reboot
-   * renamed the block devices. No operator has confirmed the additional disks, so this method
-   * returns only disks that are demonstrably originals and not copies. If a copy were mistaken for
-   * the original, the copy would be overwritten or served as if it were up to date. If all
-   * originals are gone and every one has a copy, this method mistakes the copies for the originals.
+   * Returns members of the array that the request did not name, for example because a reboot
+   * renamed the block devices. No operator has confirmed these disks, so a disk is returned only if
+   * there is evidence that it is not a clone of a member. A clone that was mistaken for the member
+   * would be overwritten, or served as if it were up to date. Clones go undetected if all original
+   * disks are missing and each has a clone on this host.
    *
    * @param host the array's disks among the block devices of the host
    * @param noted see {@link #originals}
@@ -285,9 +285,10 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns whether this set includes more local disks than the array had. An extra local disk
-   * belongs to a disk server on this host, and that server has not started yet. If the node opened
-   * the extra disk, the disk server could no longer open it.
+   * Returns whether the scan found more local disks than the array had when it last ran. An extra
+   * local disk is one that the array normally reaches through a disk server on this host, which has
+   * not started yet. If the node opened that disk directly, the disk server could no longer open
+   * it.
    */
   private boolean includesServedDisk(List<String> noted) {
     long served = noted.stream().filter(NbdUri::hasNbdScheme).count();

@@ -56,8 +56,9 @@ public final class StartupAssemblyList {
   }
 
   /**
-   * Returns the configuration change that the node needs so that its next start finds all the given
-   * disks of an array. The result is empty if no change is needed.
+   * Returns a message if the node's startup configuration would miss any of the given disks of an
+   * array. The message says how to change the configuration. The result is empty if no change is
+   * needed.
    */
   public Optional<String> gap(String name, UUID array, Collection<String> disks) {
     Optional<Entry> entry = of(name);

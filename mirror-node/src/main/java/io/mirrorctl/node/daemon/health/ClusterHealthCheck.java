@@ -21,9 +21,11 @@ import java.util.stream.Stream;
 record ClusterHealthCheck(
     String self, ClusterSnapshot cluster, List<OfflineNode> away, boolean hasSharedArrays) {
   /**
-   * Returns the new snapshot. While a regroup (a membership change) pauses I/O, the result also
-   * includes the previous snapshot's dead nodes. A dead node leaves the view when the regroup
-   * starts, but is not recorded as lost until the regroup ends.
+   * Returns the new snapshot, extended by the nodes that the cluster is currently removing. While a
+   * regroup (a membership change) pauses I/O, the unresponsive nodes from the previous snapshot are
+   * kept in the result. Otherwise a dead node would be missing from reports during the regroup. The
+   * node is removed from the view when the regroup starts, but is recorded as lost only when the
+   * regroup ends.
    */
   static ClusterSnapshot withDepartingPeers(ClusterSnapshot now, Optional<ClusterSnapshot> before) {
     if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {
@@ -128,9 +130,9 @@ record ClusterHealthCheck(
   }
 
   /**
-   * Returns the peers that are being taken over or have been silent for too long. Silent peers are
-   * ignored while this node's own lease renewals are overdue. A node that cannot renew its lease
-   * cannot see the renewals of its peers either.
+   * Returns the peers that have been silent for too long or whose takeover is in progress. While
+   * this node's own lease renewals are overdue, it reports no peer as silent. A node that cannot
+   * renew its lease cannot see the renewals of its peers either.
    */
   private Stream<ClusterSnapshot.Peer> unresponsivePeers() {
     boolean informed =

@@ -15,7 +15,8 @@ final class DiskSpaceAndCertExpiryCheck {
   private static final Duration RENEWAL_PERIOD = Duration.ofDays(30);
 
   /**
-   * The resources of one process or disk.
+   * The status of the host resources (disk space and certificates) that one process or disk depends
+   * on.
    *
    * @param owner names the process in a sentence, such as "node n1"
    */

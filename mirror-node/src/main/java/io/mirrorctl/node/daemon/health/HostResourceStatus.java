@@ -44,8 +44,9 @@ record HostResourceStatus(
   record Expiry(String file, long notAfterMillis) {}
 
   /**
-   * Returns the resources of the host that stores a member disk. The member's device reports the
-   * values. This method can block on a local file system.
+   * Returns the resource status of the host that stores a member disk. The values are obtained
+   * through the member's device, which may be local or on a disk server. This method can block if a
+   * local file system is slow to respond.
    */
   static HostResourceStatus of(BlockDevice disk) throws IOException {
     return disk instanceof DiskServerHealthSource server

@@ -64,7 +64,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile Future<?> timer = CompletableFuture.completedFuture(null);
 
-  /** Creates the health model. The model must be created before the node assembles any array. */
+  /** Creates the monitor. The monitor must be created before the node assembles any array. */
   public NodeHealthMonitor(
       NodeConfig config,
       Optional<ClusterMembership> membership,
@@ -204,9 +204,9 @@ public final class NodeHealthMonitor implements AutoCloseable {
   }
 
   /**
-   * Returns the outage state of an array that is still listed as running but cannot serve clients.
-   * The node normally takes an unusable array offline within moments, but takes longer if a disk
-   * hangs.
+   * Returns the state to report for an array that is still listed as running but cannot serve
+   * clients. The node normally takes an unusable array offline within moments, but takes longer if
+   * a disk hangs.
    */
   public Optional<String> outage(RunningArray array, Health health) {
     Instant settled = env.wallClock().instant().minusMillis(ArrayHealthChecker.STALL_MILLIS);

@@ -51,8 +51,8 @@ final class ZooKeeperHealthCheck {
   }
 
   /**
-   * Returns the finding for a ZooKeeper server that is down. The outage is always treated as
-   * planned and gets a grace period, because a reboot cannot be distinguished from a failure.
+   * Returns the finding for a ZooKeeper server that is down. The server may only be rebooting, so
+   * the finding always gets the grace period for planned work.
    */
   private static HealthFinding down(String server) {
     return new HealthFinding(

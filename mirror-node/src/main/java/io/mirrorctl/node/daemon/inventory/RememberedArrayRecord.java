@@ -49,8 +49,9 @@ record RememberedArrayRecord(
 
   /**
    * Returns a copy that includes the array's current members. Once the array is no longer degraded,
-   * the copy omits the URLs of former disk servers. An unreachable disk server would delay every
-   * scan. Local paths are kept, because they differ between hosts.
+   * the copy omits the URLs of former disk servers, which would delay every disk scan if they were
+   * unreachable. Local paths are never dropped, because each host may use a different path for the
+   * same disk.
    */
   RememberedArrayRecord withDisksOf(RunningArray array) {
     if (!array.uuid().equals(uuid)) {

@@ -183,7 +183,9 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
      */
     private final CompletableFuture<Void> jointBegun = new CompletableFuture<>();
 
-    /** The kinds of target for which initiator requests may be in flight on this node. */
+    /**
+     * The kinds of target (failover or multi-head) that may have requests in flight on this node.
+     */
     private final Set<IscsiPortals.Side> busy = ConcurrentHashMap.newKeySet();
 
     Term(ClusterNode node) {
@@ -250,8 +252,8 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     }
 
     /**
-     * Waits for missing arrays before the portals are opened. An initiator treats a disk as broken
-     * if the disk reports that it is not ready, but not if the portal is merely closed.
+     * Waits for missing arrays before the portals are opened. Initiators tolerate a closed portal,
+     * but they treat a disk that reports "not ready" as broken.
      */
     private void awaitArrays(BooleanSupplier done) {
       long until = env.millis() + ARRAY_WAIT_TIMEOUT.toMillis();
@@ -380,9 +382,9 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     }
 
     /**
-     * Returns whether this node is certain that no other node holds the lock. The result is true
-     * while this node's lease is valid according to its own clocks. The caller must have acquired
-     * the lock.
+     * Returns whether this node is certain that it is still the only holder of the {@code head}
+     * lock. The result is true while this node's lease is valid according to its own clocks. The
+     * caller must have acquired the {@code head} lock.
      */
     private boolean isHead() {
       return node.lease().isPositive();

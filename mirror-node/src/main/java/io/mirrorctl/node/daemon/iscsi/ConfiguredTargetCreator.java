@@ -20,7 +20,10 @@ final class ConfiguredTargetCreator {
 
   private ConfiguredTargetCreator() {}
 
-  /** Creates the targets, and returns a handle that stops the wait for missing arrays. */
+  /**
+   * Creates the configured targets. An array that is not running yet is mapped as a LUN when it
+   * starts. Closing the returned handle stops waiting for missing arrays.
+   */
   static Closeable create(TargetConfigApplier wanted, EventFeed events, Env env)
       throws IOException {
     Set<String> missing = wanted.applyOnce();

@@ -200,9 +200,9 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   }
 
   /**
-   * Returns the components that use the cluster, in dependency order. The target watcher starts
-   * before the arrays, so that NBD clients cannot write to an array that has meanwhile become a
-   * LUN.
+   * Returns the components that use the cluster, in dependency order. The component that watches
+   * the targets starts before the arrays. Otherwise, NBD clients could write to an array that
+   * became a LUN while this node was out of the cluster.
    */
   public List<ClusterMembership.Tenant> tenantsAround(ClusterMembership.Tenant arrays) {
     ClusterIscsiTargetService last = head;
@@ -233,9 +233,9 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   }
 
   /**
-   * Returns the current targets as {@code targets} entries for a configuration file. The list is
-   * empty for a cluster node without portals, because a cluster node cannot start if it has
-   * configured targets but no portals.
+   * Returns the current targets as {@code targets} entries for a configuration file. A cluster node
+   * without portals returns an empty list, because it would refuse to start with targets in its
+   * configuration file.
    */
   public List<Map<String, Object>> configEntries() {
     if (wanted.isEmpty() || (membership.isPresent() && portals.isEmpty())) {

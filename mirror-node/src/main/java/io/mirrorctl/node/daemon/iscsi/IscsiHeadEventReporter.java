@@ -67,9 +67,9 @@ final class IscsiHeadEventReporter {
   }
 
   /**
-   * Reports the iSCSI heads that have no address of their own. A head is not reported again if the
-   * previous call also listed it. Call this method periodically with all heads that currently lack
-   * their own address.
+   * Reports the iSCSI heads that listen on all addresses instead of a specific one. A head is not
+   * reported again if the previous call also listed it. Call this method periodically with all
+   * heads that currently have no specific address.
    */
   void pollPaths(List<String> nodes) {
     for (String node : nodes) {

@@ -74,8 +74,8 @@ final class IscsiPortals implements Closeable {
   /**
    * Stops accepting initiators for one kind of target (failover or multi-head). If the portals are
    * no longer needed, this method completes the commands in flight and disconnects all initiators.
-   * If the other kind of target still needs the portals, the sessions continue, and the caller must
-   * end them.
+   * If targets of the other kind still use the portals, this method closes no sessions, so the
+   * caller must close them.
    */
   synchronized void close(Side side) throws IOException {
     if (open.remove(side) && open.isEmpty()) {

@@ -11,17 +11,17 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * The policy that decides when the active iSCSI head hands its failover targets to a standby head.
- * A handover is considered when the active head has lost an array. A standby head signals that it
- * is ready by holding a shared lock. A standby head is ready when it runs all arrays of the
- * failover targets. The active head steps down only if a standby head is ready. An array that no
- * head can reach therefore causes no handover and does not disrupt the remaining LUNs.
+ * A handover is considered when the active head has lost an array. The active head steps down only
+ * if a standby head is ready, which means that all arrays of the failover targets are running
+ * there. A standby head signals that it is ready by holding a shared lock. If an array is
+ * unreachable from every head, no handover takes place, so the other LUNs are not disrupted.
  *
  * <p>Threading: confined to one thread. No method waits for ZooKeeper.
  */
 final class IscsiTargetHandoverPolicy {
   /**
-   * How long an array must be missing before a failover starts. The delay keeps a mere restart of
-   * the array from causing a failover.
+   * How long an array must be missing before a failover starts. The delay prevents a failover when
+   * the array is merely restarting.
    */
   private static final Duration GRACE_PERIOD = Duration.ofSeconds(3);
 

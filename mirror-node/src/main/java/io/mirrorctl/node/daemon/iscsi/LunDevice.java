@@ -43,8 +43,9 @@ final class LunDevice extends RestartTolerantArrayDevice {
   private volatile boolean closed;
 
   /**
-   * Creates the device. The device tests {@code isFit} and {@code isWhole} before it starts using
-   * an array. The tests are not repeated while the array remains in use.
+   * Creates the device. Before the device starts to use an array, the array must satisfy the
+   * predicates {@code isFit} and {@code isWhole}. The predicates are not evaluated again while the
+   * array remains in use.
    *
    * @param isFit whether the LUN may use an array
    * @param isWhole whether the array is safe from late I/O by dead nodes; a false result is

@@ -55,8 +55,8 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   }
 
   /**
-   * Maintains the LUN label of an array. An array may have a label even if it is not a LUN of this
-   * node. A later {@code target map} command needs the label.
+   * Maintains the LUN label of an array. An array may have a label even if this node does not serve
+   * it as a LUN. The label is needed if the array is later mapped with {@code target map}.
    */
   private static void maintainLabel(RunningArray array) {
     try {
@@ -129,8 +129,8 @@ final class NodeLunArrayProvider implements LunArrayProvider {
   }
 
   /**
-   * A check of whether a LUN may use an array. The check runs before the array comes into use,
-   * because the check may block on the disks.
+   * A check of whether a LUN may use an array. The check can block on disk I/O, so it runs ahead of
+   * time, before the array comes into use.
    */
   private static final class AdmissionCheck {
     private final UUID uuid;
@@ -231,7 +231,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
       return arrays.find(array).findFirst().map(Disks::new);
     }
 
-    /** The disks of an array that is in use or about to come into use. */
+    /** The label storage on the disks of an array that is running or about to start. */
     record Disks(RunningArray array) implements LabelStorage {
 
       @Override

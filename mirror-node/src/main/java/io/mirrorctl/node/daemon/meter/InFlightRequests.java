@@ -9,9 +9,9 @@ import java.util.concurrent.atomic.LongAdder;
  * A tracker for the number of requests in flight and the age of the oldest one. The tracker groups
  * requests by start time into two generations, an older and a newer one. With this grouping,
  * tracking a request takes only two counter updates and no lock. A new generation begins only when
- * all requests of the older generation have completed. Every request of the older generation
- * started before the newer generation began. A request of the older generation is therefore at
- * least as old as the newer generation itself.
+ * all requests of the older generation have completed. The tracker remembers when the newer
+ * generation began. Any request that remains from the older generation has been in flight at least
+ * since that time.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -21,7 +21,10 @@ public final class InFlightRequests {
   private final LongAdder[] ended = {new LongAdder(), new LongAdder()};
   private volatile int newer;
 
-  /** The time at which the newer generation began. Guarded by this. */
+  /**
+   * The time at which the tracker started to count new requests in the current group (the newer
+   * generation). Guarded by this.
+   */
   private long since;
 
   InFlightRequests(Ticker ticker) {
@@ -49,8 +52,9 @@ public final class InFlightRequests {
   }
 
   /**
-   * Starts a new generation if possible. Must be called periodically; the interval between calls
-   * determines the resolution of the ages.
+   * Starts a new generation (a group of requests with similar start times) if all requests of the
+   * older generation have completed. This method must be called periodically. The more often it is
+   * called, the more precise the reported request ages are.
    */
   public synchronized void advanceGeneration() {
     int older = 1 - newer;

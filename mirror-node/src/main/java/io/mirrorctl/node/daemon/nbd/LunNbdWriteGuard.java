@@ -177,8 +177,8 @@ public final class LunNbdWriteGuard {
   }
 
   /**
-   * Claims an array that another node has mapped as a LUN; see {@link
-   * io.mirrorctl.node.targets.LunArrayProvider#claimElsewhere}.
+   * Makes an array read-only for new NBD clients, because another node has mapped it as a LUN; see
+   * {@link io.mirrorctl.node.targets.LunArrayProvider#claimElsewhere}.
    */
   public List<String> claimElsewhere(UUID array) {
     lock.lock();
@@ -209,7 +209,8 @@ public final class LunNbdWriteGuard {
   }
 
   /**
-   * Releases the claim on an array; see {@link io.mirrorctl.node.targets.LunArrayProvider#release}.
+   * Gives up the use of an array as a LUN, so that NBD clients may write to it again; see {@link
+   * io.mirrorctl.node.targets.LunArrayProvider#release}.
    */
   public void release(UUID array) {
     lock.lock();

@@ -59,7 +59,10 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   @GuardedBy("state")
   private boolean isLun;
 
-  /** Whether another node has requested the lock since this node requested CW. */
+  /**
+   * Whether another node has requested the lock since this node requested it in concurrent write
+   * (CW) mode.
+   */
   @GuardedBy("state")
   private boolean blocksOthers;
 
@@ -70,7 +73,7 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   @GuardedBy("state")
   private Optional<LockMode> asked = Optional.empty();
 
-  /** Whether the node has left the array. */
+  /** Whether this node has stopped using the array. */
   @GuardedBy("state")
   private boolean over;
 
@@ -112,9 +115,10 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   }
 
   /**
-   * Waits for the answer to a client's request for write access. The answer is NO only if this node
-   * knows that the array is a LUN. A protected read (PR) lock on another node does not prove that
-   * the array is a LUN. The lock's holder may have died or may fail to create the LUN.
+   * Waits until it is known whether an NBD client may write to the array. The answer is NO only if
+   * this node knows that the array is a LUN. A protected read (PR) lock on another node does not
+   * prove that the array is a LUN. The node that holds that lock may have died, or its attempt to
+   * create the LUN may still fail.
    */
   private Answer answer(Duration patience) throws InterruptedException {
     long left = patience.toNanos();
@@ -264,8 +268,9 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   }
 
   /**
-   * Requests the next lock conversion. The lock is always converted to NL first, and only then to
-   * the new mode. Two nodes that converted directly between modes could deadlock.
+   * Requests the next lock conversion. The lock is always converted to the null mode (NL) first,
+   * and only then to the new mode. If two nodes converted directly to the new mode, they could
+   * deadlock.
    */
   @GuardedBy("state")
   private void proceed() {

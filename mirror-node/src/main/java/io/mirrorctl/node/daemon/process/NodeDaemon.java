@@ -179,11 +179,12 @@ public final class NodeDaemon implements Closeable {
 
   /**
    * Starts a node like {@link #start(NodeConfig, Env)}, but allows the caller to cancel the
-   * startup. After a cancellation, this method assembles no more arrays and fails.
+   * startup. If the startup is cancelled, this method stops assembling arrays and throws an
+   * exception.
    *
-   * <p>If the node loses its session or is ejected during startup, this method tries again. A retry
-   * requires that the failed attempt was cleaned up completely. This method fails if the node is
-   * not in its cluster after two minutes.
+   * <p>If the node loses its session or is ejected during startup, this method tries again. It
+   * retries only if it was able to clean up the failed attempt completely. This method fails if the
+   * node is not in its cluster after two minutes.
    *
    * @param unwanted returns whether the startup is cancelled; polled before each array is
    *     assembled, and during the wait to join the cluster

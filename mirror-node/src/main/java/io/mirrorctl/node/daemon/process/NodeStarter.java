@@ -139,8 +139,8 @@ final class NodeStarter {
   }
 
   /**
-   * Closes the node after a startup failure. Returns true if the node had lost its membership and
-   * has been cleaned up completely.
+   * Closes the node after a startup failure. Returns true only if the node had lost its cluster
+   * membership and the cleanup succeeded.
    */
   private static boolean closeAfter(NodeDaemon node, Throwable failure, Optional<String> putOut) {
     try (node) {

@@ -38,8 +38,8 @@ final class StatusPageFeed {
   private static final long FRESH_MILLIS = 900;
 
   /**
-   * How long a page request waits for a fresh state. Waiting is worthwhile because a browser
-   * without scripts never updates the page.
+   * How long a request for the status page waits for up-to-date data. The wait is worthwhile
+   * because a browser without JavaScript keeps showing the data that it first received.
    */
   private static final long PAGE_MILLIS = 5_000;
 

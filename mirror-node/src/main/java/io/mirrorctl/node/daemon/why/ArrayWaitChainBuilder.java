@@ -263,9 +263,9 @@ final class ArrayWaitChainBuilder {
   }
 
   /**
-   * Returns whether a lock entry represents a real wait. A node normally has a request queued on
-   * its own acknowledgment lock as part of receiving broadcasts. A request on a node's own
-   * acknowledgment lock therefore does not count as a wait.
+   * Returns whether a lock entry shows a node that is actually blocked. To receive broadcasts, each
+   * node normally keeps a request queued on its own acknowledgment lock. That standby request does
+   * not mean that the node is blocked, so it is ignored.
    */
   private static boolean isWait(ArrayLockReport.Entry lock) {
     return lock.place().isPresent() && !lock.resource().equals(ackOf(lock.slot()));

@@ -7,9 +7,10 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Builds wait chains from a snapshot of a node's state. A wait chain starts with a blocked request
- * or command, and follows the causes of the delay one by one. If one wait causes another, the
- * report lists the causing wait only inside the chain.
+ * A builder that uses a snapshot of a node's state to explain why requests and commands are
+ * blocked. Each explanation is a wait chain: what is blocked, what it is waiting for, what that in
+ * turn is waiting for, and so on. A wait that appears as a cause within a chain is not also
+ * reported separately.
  *
  * <p>Threading: each instance is used once, by one thread.
  */
@@ -51,8 +52,8 @@ final class WaitChainBuilder {
 
   /**
    * Returns whether the node has no valid lease. While the node has no lease, even very short waits
-   * are reported. A long outage can look like a short wait, because a new wait begins whenever the
-   * node halts or rejoins.
+   * are reported. A wait may look short even during a long outage, because its timer restarts
+   * whenever the node halts or rejoins.
    */
   private boolean isWithoutLease() {
     return seen.cluster()
@@ -62,10 +63,7 @@ final class WaitChainBuilder {
         .isPresent();
   }
 
-  /**
-   * Removes a blocked operation from the list if an earlier entry already names that operation as a
-   * cause.
-   */
+  /** Removes the operations that the list already shows as the cause of an earlier entry. */
   private static List<BlockedOperation> withoutDuplicates(List<BlockedOperation> all) {
     List<BlockedOperation> kept = new ArrayList<>();
     for (BlockedOperation waiter : all) {
@@ -86,8 +84,8 @@ final class WaitChainBuilder {
   }
 
   /**
-   * Returns whether a node-wide problem ({@code waiter}) duplicates an entry that is already
-   * reported for an array ({@code before}).
+   * Returns whether the report already lists a node-wide wait under one of the arrays. The
+   * node-wide wait is {@code waiter}, and the earlier report entry is {@code before}.
    */
   private static boolean isReportedForArray(BlockedOperation waiter, BlockedOperation before) {
     return !before.array().equals(waiter.array()) && isSame(waiter, before);

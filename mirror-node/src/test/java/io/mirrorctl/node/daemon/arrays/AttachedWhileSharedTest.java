@@ -93,7 +93,8 @@ class AttachedWhileSharedTest {
     for (BitmapKind next : List.of(BitmapKind.CLUSTERED, BitmapKind.INTERNAL)) {
       attach(one, H1, false).close();
 
-      assertThatThrownBy(() -> bitmap(one, next)).hasMessageContaining("host h1 has attached the array");
+      assertThatThrownBy(() -> bitmap(one, next))
+          .hasMessageContaining("host h1 has attached the array");
       attach(one, H1, true).detach();
       await()
           .untilAsserted(

@@ -52,7 +52,10 @@ public final class AssembledArrayState {
   private final MemberSet members;
   private final BitmapHeader header;
 
-  /** The bitmap slots that this node is responsible for. */
+  /**
+   * Selects the bitmap slots that this node loads: its own slot, or all slots if no other node is
+   * using the array.
+   */
   private final IntPredicate ours;
 
   private final boolean bitmapLost;
@@ -86,10 +89,10 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Reads the disks on behalf of the node that the cluster port represents. If no other node is
-   * using the array, this node is responsible for all bitmap slots. If another node is using the
-   * array, this node is responsible only for its own slot. A standalone node refuses a clustered
-   * array unless the options permit clustered arrays.
+   * Reads the array's metadata from the disks, for the node that {@code port} represents. If no
+   * other node is using the array, this node is responsible for all bitmap slots. If another node
+   * is using the array, this node is responsible only for its own slot. A standalone node refuses a
+   * clustered array unless the options permit clustered arrays.
    *
    * @param name the name of the array. If the array may start with missing members, the name is
    *     used to exclude the disks of other arrays
@@ -286,9 +289,9 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns the bitmap header of slot 0 from an in-sync member, or null. The returned
-   * events_cleared is the maximum over all slots of all in-sync members. The maximum is used
-   * because a bit counts as cleared if any node has cleared it.
+   * Returns the bitmap header of slot 0 from an in-sync member, or null. The header's
+   * events_cleared field is replaced with the highest value in any slot of any in-sync member. Each
+   * node clears bits in its own slot, so only the highest value shows when a bit was last cleared.
    */
   private static BitmapHeader headerOnDisk(AssemblyPlan plan) {
     BitmapHeader first = null;
@@ -426,8 +429,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Returns the largest sector size of the array's current and possible future members, in bytes.
-   * The result is at least 512. A request smaller than the result needs a read-modify-write.
+   * Returns the largest sector size, in bytes, that a member has now or that a disk added later may
+   * have. The result is at least 512. A request smaller than this size needs a read-modify-write.
    */
   public int unit() {
     return unit(plan);
@@ -455,8 +458,8 @@ public final class AssembledArrayState {
 
   /**
    * Returns whether the array has a bitmap that cannot be fully trusted. An untrusted bitmap causes
-   * a resync of the whole array. The bitmap header is marked as stale until all bits are set on the
-   * members.
+   * a resync of the whole array. The header of an untrusted bitmap stays marked as stale until
+   * every chunk has been marked dirty on disk.
    */
   public boolean isBitmapLost() {
     return bitmapLost;
@@ -526,8 +529,8 @@ public final class AssembledArrayState {
   }
 
   /**
-   * Clears the bitmap slots that this node has taken over. The bits of those slots must already be
-   * stored durably in this node's own slot.
+   * Clears the bitmap slots that this node has taken over. The caller must first copy their bits
+   * into this node's own slot and make them durable.
    */
   public void clearAdoptedSlots(MemberWriteDispatcher writes, int own, long leastTrace)
       throws IOException {

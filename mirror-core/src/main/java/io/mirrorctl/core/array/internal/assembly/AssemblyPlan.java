@@ -45,10 +45,10 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns whether any superblock still has the {@linkplain Superblock#keepsRedo keepsRedo} flag,
-   * which means that the redo area is maintained. A program that is unaware of the redo area clears
-   * the flag on all superblocks before writing data. If the flag is still set, every program that
-   * has written to the array supports the redo area.
+   * Returns whether any in-sync member still has the {@linkplain Superblock#keepsRedo keepsRedo}
+   * flag, which means that the redo area is maintained. A program that is unaware of the redo area
+   * clears the flag on all superblocks before writing data. If the flag is still set, every program
+   * that has written to the array supports the redo area.
    */
   public boolean keepsRedo() {
     return placed.stream()
@@ -58,9 +58,9 @@ public record AssemblyPlan(
   /**
    * Returns whether the superblocks still record that {@linkplain Superblock#keepsChecksums
    * checksums are maintained}. Unlike {@link #keepsRedo}, this method returns true only if all
-   * in-sync members have the flag. All members must agree because a single member may have been
-   * rolled back to an older state. At worst, the checksums are recomputed unnecessarily, which does
-   * no harm.
+   * in-sync members have the flag. The flag on a single member is not enough, because that member
+   * may have been rolled back to an older state. At worst, the checksums are recomputed
+   * unnecessarily, which does no harm.
    */
   public boolean keepsChecksums() {
     return placed.stream()
@@ -117,8 +117,8 @@ public record AssemblyPlan(
 
   /**
    * Returns a copy of this plan with the given disk states and notices. If no disk would remain in
-   * sync, this method returns the plan unchanged. A finding that every disk needs a rebuild is
-   * treated as inconclusive.
+   * sync, this method returns the plan unchanged. Evidence that every single disk needs a rebuild
+   * is not trusted.
    */
   AssemblyPlan with(List<Placed> next, List<String> told) {
     return next.stream().anyMatch(Placed::isInSync)
@@ -196,11 +196,11 @@ public record AssemblyPlan(
 
   /**
    * Determines the state of a disk whose own superblock records no role. When a disk is removed,
-   * the other superblocks record its device number as faulty. However, Linux erases the record of a
-   * faulty device number and may give the number to another disk. If the number is no longer
-   * recorded as faulty, the event counts determine the disk's state. In a non-clustered array, a
-   * disk without a role remains a spare even if its event count is old. The reason is that Linux
-   * does not keep the event counts of spares up to date.
+   * the other superblocks record its device number as faulty. However, Linux erases that entry and
+   * may reuse the device number for another disk. If the number is no longer recorded as faulty,
+   * the event counts determine the disk's state. Linux does not keep the event counts of spares up
+   * to date. In a non-clustered array, a disk without a role therefore remains a spare even if its
+   * event count is old.
    */
   private static Placed roleless(CandidateDisk candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
@@ -230,8 +230,8 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns the state of a newly activated spare whose own superblock does not record its role yet.
-   * The spare holds no data yet.
+   * Returns the state of a spare that has just been given a role, before its own superblock records
+   * that role. The spare holds no data yet.
    */
   public static MemberState activated(int role, Superblock freshest) {
     return new MemberState.Recovering(0, false, freshest.holders(role).count() > 1);
@@ -251,7 +251,10 @@ public record AssemblyPlan(
                 && !other.deviceUuid().equals(own.deviceUuid()));
   }
 
-  /** Returns the state of a member that has a role, as recorded in the member's own superblock. */
+  /**
+   * Returns a member's state, either in sync or being rebuilt, according to its own superblock. The
+   * member must have a role.
+   */
   public static MemberState activeState(Superblock own) {
     boolean unfinished =
         own.has(SuperblockFeature.RECOVERY_OFFSET)

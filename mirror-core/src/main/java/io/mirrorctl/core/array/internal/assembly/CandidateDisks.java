@@ -128,9 +128,9 @@ final class CandidateDisks {
   }
 
   /**
-   * Schedules a rebuild of disks that were accepted by force and hold foreign data. The rebuild is
-   * scheduled only if at least one other member is free of foreign data. No node may write to the
-   * array during this call.
+   * Schedules a rebuild of the disks that contain foreign data and were accepted only because the
+   * assembly was forced. A rebuild needs a source, so it is scheduled only if at least one member
+   * has no foreign data. No node may write to the array during this call.
    */
   static AssemblyPlan rebuildReusedDisks(AssemblyPlan plan) throws IOException {
     List<CandidateDisk> all = plan.placed().stream().map(AssemblyPlan.Placed::candidate).toList();

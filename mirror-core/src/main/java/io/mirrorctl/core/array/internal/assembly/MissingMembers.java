@@ -95,10 +95,11 @@ public record MissingMembers(
   }
 
   /**
-   * Returns whether the array has several roles and all of them are held by in-sync members.
-   * Replacement disks are not counted. If all roles are in sync, the array cannot have kept running
-   * on a missing disk without these members. The array records every removal in the superblocks of
-   * the remaining members, and never removes its last in-sync member.
+   * Returns whether the array has at least two roles and an in-sync member for each of them.
+   * Replacement disks are not counted. If every role has an in-sync member, no missing disk can
+   * hold newer data. To keep running on a missing disk, the array would have had to remove all of
+   * these members. The array records every removal in the superblocks of the remaining members, and
+   * never removes its last in-sync member.
    */
   private boolean areAllRolesInSync() {
     long held =
@@ -111,7 +112,10 @@ public record MissingMembers(
     return held > 1 && held == freshest.raidDisks();
   }
 
-  /** Describes each available disk that has been replaced by a disk that is now missing. */
+  /**
+   * Returns a description of each old disk that is still available while its replacement is
+   * missing.
+   */
   private List<String> replaced() {
     List<String> replaced = new ArrayList<>();
     for (Placed place : placed) {
@@ -127,9 +131,9 @@ public record MissingMembers(
   }
 
   /**
-   * Returns an available member whose replacement disk is missing. The missing disk may already
-   * have replaced the member completely. The old member's own superblock would not show that the
-   * replacement had finished.
+   * Returns an available member that was being replaced by a disk that is now missing. The
+   * replacement may have finished, in which case the missing disk has taken the member's place. The
+   * old member's own superblock would not show that the replacement had finished.
    */
   private Optional<Placed> replacing() {
     return placed.stream()

@@ -16,13 +16,13 @@ import java.util.stream.IntStream;
 /**
  * A detector for disks that were rolled back to an older state, such as a snapshot. Event counts do
  * not reveal every rollback, because they increase only when the array starts and stops. The
- * detector therefore compares each bitmap slot's trace, a counter that advances while the array is
- * written ({@link RollbackDetectionCounter}).
+ * detector therefore compares the disks' traces, which are per-slot counters that advance while the
+ * array is written ({@link RollbackDetectionCounter}).
  *
- * <p>The detector misses a rollback if the restored state dates from the interval between the last
- * trace update and a crash. That interval lasts at most 5 s. The chunks written in that interval
- * are dirty and are resynced, but newer writes to those chunks may be lost. An array without a
- * bitmap has no traces.
+ * <p>A rollback goes undetected if the snapshot was taken between the last trace update and a
+ * crash. That interval lasts at most 5 s. Chunks written in that interval are dirty and are
+ * resynced, but their writes since the snapshot may be lost. An array without a bitmap has no
+ * traces.
  */
 public final class RollbackDetection {
   private final Map<CandidateDisk, List<RollbackDetectionCounter>> bySlot = new HashMap<>();
@@ -61,8 +61,8 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns the highest rollback counter (trace) that any disk stores for a slot. Continuing from
-   * the highest counter ensures that no value is reused.
+   * Returns the highest rollback detection counter (trace) that any disk stores for a slot.
+   * Counting resumes from this value, so that no value is ever used twice.
    */
   RollbackDetectionCounter last(int slot) {
     return bySlot.values().stream()
@@ -75,8 +75,8 @@ public final class RollbackDetection {
   }
 
   /**
-   * Schedules a rebuild of rolled-back disks from the current members. No node may write to the
-   * array during this call.
+   * Returns a plan in which disks that were rolled back to an older state are rebuilt from the
+   * up-to-date members. No node may write to the array during this call.
    */
   AssemblyPlan excludeRolledBack(AssemblyPlan plan) {
     List<AssemblyPlan.Placed> placed = new ArrayList<>();
@@ -139,8 +139,9 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns whether a current member's bitmap covers every chunk that differs on the older disk.
-   * The bitmap covers the changed chunks as long as all their bits are still set.
+   * Returns whether copying the chunks that a current member's bitmap marks is enough to bring the
+   * older disk up to date. It is enough if the bitmap still has a bit set for every chunk that
+   * differs on the older disk.
    */
   private boolean isCovered(CandidateDisk older, CandidateDisk current) {
     List<RollbackDetectionCounter> own = bySlot.get(older);
@@ -156,7 +157,8 @@ public final class RollbackDetection {
   }
 
   /**
-   * Performs the check of {@link #isCovered} for a disk that returns to a running array.
+   * Returns whether the bitmap covers all chunks that differ on a disk that returns to a running
+   * array; see {@link #isCovered}.
    *
    * @param current an in-sync member in its current state
    */

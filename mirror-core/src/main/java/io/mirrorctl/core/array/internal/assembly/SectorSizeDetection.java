@@ -47,9 +47,9 @@ final class SectorSizeDetection {
    *
    * <p>Linux gives an array the largest sector size of its members. Earlier releases of mirrorctl
    * used the members' largest sector size for clustered arrays, and 512 bytes for all other arrays.
-   * A superblock timestamp with microseconds identifies an earlier mirrorctl release, because Linux
-   * and mdadm store whole seconds. If both Linux and an earlier mirrorctl release have used the
-   * array, the sector size stays at 512 bytes.
+   * Linux and mdadm store timestamps in whole seconds, so a superblock timestamp with microseconds
+   * must come from an earlier mirrorctl release. If both Linux and an earlier mirrorctl release
+   * have used the array, the sector size stays at 512 bytes.
    *
    * @param trace the latest trace (rollback detection counter) in the array's bitmap
    */

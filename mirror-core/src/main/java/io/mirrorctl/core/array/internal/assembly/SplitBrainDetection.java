@@ -67,11 +67,12 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns the disks that have not diverged from the array. The result starts with the members in
-   * use. A former member is added if a disk in the result may have removed it. A member can be
-   * removed only by a disk that its own superblock lists. A disk has continued on its own if its
-   * superblock lists no disk in the result. If a superblock lists an unavailable disk, that disk is
-   * assumed to have removed the member.
+   * Returns the disks that have not diverged from the array. The result always includes the members
+   * in use. A former member is included too if one of the included disks may have recorded its
+   * removal from the array. Only the disks that a member lists in its own superblock can have
+   * recorded its removal. A former member that lists none of the included disks must have been used
+   * separately. If a former member lists a disk that is unavailable, that disk is assumed to have
+   * recorded the removal.
    */
   private static Set<CandidateDisk> connected(List<AssemblyPlan.Placed> placed) {
     Set<CandidateDisk> connected = new HashSet<>();
@@ -97,9 +98,10 @@ public final class SplitBrainDetection {
 
   /**
    * Returns whether this disk and the freshest disk have removed each other from the array. The
-   * freshest superblock must record an unfinished removal of this disk. In addition, this disk's
-   * superblock must assign no role to the freshest disk. This disk may still have a lower event
-   * count than the freshest disk, because a change may take several attempts.
+   * freshest disk's superblock must show that the removal of this disk began but did not finish.
+   * This disk's own superblock must assign no role to the freshest disk. A lower event count on
+   * this disk does not rule out a mutual removal, because a member change can take several
+   * attempts.
    */
   private static boolean continuedInstead(Superblock own, Superblock freshest) {
     return freshest.isLeaving(own.devNumber())
@@ -114,8 +116,9 @@ public final class SplitBrainDetection {
 
   /**
    * Returns whether a disk may have been used on its own after leaving the array. The result is
-   * true if the disk's superblock lists no other member. The result is also true if none of the
-   * members in that superblock has a role that is now in sync.
+   * true if the disk's superblock lists no other member. The result is also true if all roles that
+   * the superblock lists, including the disk's own, are missing from {@code rolesNow} (the roles
+   * that are now in sync).
    */
   public static boolean mayHaveDiverged(Superblock own, Set<Integer> rolesNow) {
     Set<Integer> others = otherMembers(own).map(own::roleOf).boxed().collect(toSet());

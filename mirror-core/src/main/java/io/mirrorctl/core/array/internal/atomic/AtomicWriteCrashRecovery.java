@@ -18,10 +18,9 @@ import java.util.Optional;
 /**
  * The recovery step that replays interrupted atomic writes after a crash. The replay runs when an
  * array starts and no other node is using the array. Since the crash, the array may have been used
- * by a program that does not support atomic writes. A program without atomic write support may have
- * written newer data to the same ranges, or stored ordinary data in the redo area. If a program
- * without that support has used the array, this class replays nothing and reports any partly
- * applied write.
+ * by a program that does not support atomic writes. Such a program may have overwritten the
+ * interrupted writes with newer data, or stored ordinary data in the redo area. If such a program
+ * has used the array, this class replays nothing and only reports any partly applied write.
  */
 public final class AtomicWriteCrashRecovery {
   private final RedoAreaReservation redo;
@@ -148,8 +147,8 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Returns whether the redo area can be used. If the redo area is unusable, this node makes its
-   * space accessible to clients, and so do nodes that join later.
+   * Returns whether the redo area can be used. If the redo area is unusable, this node stops hiding
+   * its sectors from clients. Nodes that join later do not hide an unusable redo area either.
    */
   private boolean isReady(RedoArea area) throws IOException {
     boolean ready = areCleared(area) && isLargeEnough(area);
@@ -255,7 +254,8 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * An atomic write that is only partly applied, in an array that is read-only.
+   * An atomic write that was interrupted by a crash and cannot be completed because the array is
+   * read-only.
    *
    * @param data the complete data of the write
    */

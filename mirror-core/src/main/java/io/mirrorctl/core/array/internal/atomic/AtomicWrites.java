@@ -189,8 +189,8 @@ public final class AtomicWrites implements AtomicWriteExecutor {
   }
 
   /**
-   * Returns whether the range still has its old content. If a sector cannot be written, the failed
-   * write may have left the sector unchanged.
+   * Returns whether the range still has its old content. A write that failed on an unwritable
+   * sector may have changed nothing at all.
    */
   private boolean hasOldContent(long start, ByteBuffer old) {
     ByteBuffer now = ByteBuffer.allocate(old.limit());

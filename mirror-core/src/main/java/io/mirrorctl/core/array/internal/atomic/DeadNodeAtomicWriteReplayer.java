@@ -16,9 +16,9 @@ import java.util.Set;
 
 /**
  * The takeover step that completes the atomic writes of dead nodes while other nodes keep using the
- * array. This class never waits for another node, because each interrupted write blocks its range
- * until it is completed. An operation that would have to wait fails instead, and the caller retries
- * it.
+ * array. An interrupted write blocks all I/O to its range until it is completed, so this class must
+ * never wait for another node. An operation that would have to wait fails instead, and the caller
+ * retries it.
  */
 public final class DeadNodeAtomicWriteReplayer {
   private final RangeLock ranges;

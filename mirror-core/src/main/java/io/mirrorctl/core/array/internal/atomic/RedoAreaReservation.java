@@ -26,8 +26,9 @@ import java.util.UUID;
  *
  * <p>A superblock flag records that the array was last written by a program that maintains the redo
  * area. The area's content is valid as long as the flag is set. Every program updates the
- * superblocks before writing data. If the flag is still set, all programs that have written to the
- * array must therefore support the redo area.
+ * superblocks before it writes data, and a program without redo support clears the flag in that
+ * update. A flag that is still set therefore proves that only programs with redo support have
+ * written to the array.
  */
 public final class RedoAreaReservation {
   private static final System.Logger LOG = System.getLogger(RedoAreaReservation.class.getName());
@@ -80,7 +81,10 @@ public final class RedoAreaReservation {
     return area.isPresent();
   }
 
-  /** Returns the area that is hidden from clients, whether or not atomic writes are possible. */
+  /**
+   * Returns the redo area if its space is hidden from clients, even if atomic writes are currently
+   * impossible.
+   */
   Optional<RedoArea> hidden() {
     return area;
   }
@@ -148,7 +152,9 @@ public final class RedoAreaReservation {
     }
   }
 
-  /** Starts using an area whose content is already valid. */
+  /**
+   * Starts using the redo area for atomic writes. The content of the area must already be valid.
+   */
   void use() {
     usable = cluster.ordersRequests();
   }
@@ -163,8 +169,9 @@ public final class RedoAreaReservation {
 
   /**
    * Fills the redo area with zeroes if this is the last node that uses the array. Must be called
-   * after clients have stopped writing. The zeroes show later that the area holds no client data,
-   * even if another program has used the array since this call.
+   * after clients have stopped writing. Another program may use the array next and treat the redo
+   * area as ordinary space. If the area is still all zeroes afterwards, it is known to hold no
+   * client data.
    */
   public void zeroIfLastUser() {
     boolean isLast = cluster.otherSlots().isEmpty() && cluster.deaths() >= 0;

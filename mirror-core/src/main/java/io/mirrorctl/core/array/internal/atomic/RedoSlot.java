@@ -85,8 +85,8 @@ final class RedoSlot {
 
   /**
    * Copies the redo record to all members, and then passes the stored write to the handler, as
-   * {@link #read} does. A replay needs the record on every member, because a member with the only
-   * copy could fail during the replay.
+   * {@link #read} does. If the record were on only one member, it would be lost if that member
+   * failed during the replay.
    */
   void readForAll(WriteHandler use) throws IOException {
     read(use, true);

@@ -42,15 +42,16 @@ import java.util.stream.IntStream;
  * The manager that turns an array's checksums on and off. Checksums identify the correct copy when
  * the members differ; see docs/protocols/checksums.md.
  *
- * <p>A label, stored after the array's data, records that checksums are enabled. Each superblock
- * states whether the program that wrote it maintains checksums. The checksums are valid as long as
- * the superblocks of all in-sync members declare checksum support. Linux and earlier releases
+ * <p>A label, stored after the array's data, records that checksums are enabled. In addition, a
+ * flag in each superblock shows whether the program that wrote it maintains checksums. The
+ * checksums are valid as long as all in-sync members have this superblock flag. Linux md and
+ * earlier mirrorctl releases do not maintain checksums, and they clear the flag because they
  * rewrite the superblocks before they write data. Using the array with Linux or an earlier release
  * therefore invalidates the checksums, and they are recomputed afterwards.
  *
  * <p>Threading: any thread. While a thread turns checksums on or off, it locks the whole array and
- * holds the resync permit (the exclusive right to copy data). Other nodes apply the change with
- * {@link #applyPeerChange} while their I/O is paused.
+ * holds the resync permit (the exclusive right to copy data). The other nodes pause their I/O and
+ * turn checksums on or off in {@link #applyPeerChange}.
  */
 public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   private static final SectorRange WHOLE_ARRAY = new SectorRange(0, Long.MAX_VALUE);
@@ -254,9 +255,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
 
   /**
    * Starts to recompute invalidated checksums, and returns a notice for the operator. Checksums
-   * stay off unless all in-sync members have the checksum label. If a disk was offline or a spare
-   * when checksums were turned off, it may still have its old label. An old label alone must not
-   * turn checksums on again.
+   * stay off unless all in-sync members have the label that enables them. A disk may still have an
+   * old label if it was offline or a spare when checksums were turned off. A leftover label on one
+   * disk must not turn checksums back on.
    */
   private String recomputeIfPossible(Label label) throws IOException {
     String why = "another program, or an earlier release, has used the array";
@@ -355,9 +356,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Turns checksums on. This method first marks all checksum pages durably as outdated. Only after
-   * the marks are durable do the superblocks enable checksums, because every unmarked page then
-   * counts as valid.
+   * Turns checksums on. This method first marks every checksum page as outdated and makes those
+   * marks durable, and only then enables checksums in the superblocks. The order matters because,
+   * once checksums are enabled, any page without a mark is trusted.
    */
   private void start(ChecksumArea area, Verify reads) throws IOException {
     cluster.changeChecksums(area.end() / SectorRange.SECTOR_BYTES, () -> enable(area, reads));
@@ -384,8 +385,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Turns checksums off. As long as any superblock declares the checksums valid, writes still mark
-   * their checksum pages as outdated.
+   * Turns checksums off. Writes continue to flag their checksum pages as outdated until no
+   * superblock declares the checksums valid any more.
    */
   private void end() throws IOException {
     Optional<ChecksumArea> area =
@@ -425,8 +426,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Grows the array, and moves the checksum area if the array has one. The caller holds the permit
-   * to copy data.
+   * Grows the array, and moves the checksum area if the array has one. The caller must hold the
+   * permit that allows one node at a time to copy between members.
    */
   public void whileGrowing(long sectors, IoTask grow) throws IOException {
     ChecksumSubsystem on = kept.orElse(null);
@@ -464,9 +465,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Shrinks the array. All checksums are recomputed, because the space for the new checksum area
-   * holds client data until the size has changed. A crash during the operation leaves checksums
-   * off, and the next assembly reports that they are off.
+   * Shrinks the array and recomputes all its checksums. The old checksums cannot be moved
+   * beforehand, because their new location holds client data until the array has shrunk. A crash
+   * during the operation leaves checksums off, and the next assembly reports that they are off.
    */
   public void whileShrinking(IoTask resize) throws IOException {
 
@@ -606,10 +607,10 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Takes over any outdated-page marks that are stored in unused slots, and rescans the checksum
-   * coverage. A node may have died while a {@link ChecksumAreaRelocator} was moving the checksum
-   * area. The interrupted move may have overwritten checksum pages, as well as the marks in unused
-   * slots.
+   * Recovers from an interrupted move of the checksum area. A node may have died while a {@link
+   * ChecksumAreaRelocator} was moving the area. The move may have overwritten checksum pages, as
+   * well as the lists of outdated pages in unused slots. This method transfers any entries in those
+   * lists to this node's slot, and then recounts the blocks that have checksums.
    */
   private void recoverFromMove(ChecksumSubsystem on) throws IOException {
     Set<Integer> inUse = cluster.otherSlots();
@@ -639,8 +640,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Writes this node's marks of outdated checksum pages to the members. Must be called before the
-   * flush that precedes the clearing of bitmap bits.
+   * Records on the members which checksum pages this node has marked as outdated. Before clearing
+   * bitmap bits, the caller must call this method and then flush the members.
    */
   public void writeMarks() throws IOException {
     ChecksumSubsystem on = kept.orElse(null);

@@ -16,15 +16,16 @@ import java.util.function.IntPredicate;
 /**
  * The component that maintains checksums in the background. Checksums that exist only in memory are
  * called <em>notes</em>, and this class writes them to their checksum pages. This class also
- * computes missing checksums from the data, which is called <em>filling</em>. Filling applies to
- * stale blocks and to pages whose checksums are unknown. The resync package decides when and how
- * fast missing checksums are computed.
+ * computes missing checksums from the data, which is called <em>filling</em>. Checksums are
+ * computed for blocks whose checksum is stale, and for pages whose checksums are unknown. The
+ * resync package decides when and how fast missing checksums are computed.
  *
- * <p>On a shared array, each node computes the checksums of the pages that it has marked as
- * outdated. A <em>turn</em> is the period in which a node holds the resync permit (the exclusive
- * right to copy data). A node holds the resync permit from computing a page until storing it. Pages
- * are therefore stored in the order in which their data was read. If a stored page misses a write,
- * the writing node still has that page marked as outdated.
+ * <p>On a shared array, each node recomputes the checksum pages that it has marked as outdated. A
+ * <em>turn</em> is the period in which a node holds the resync permit (the exclusive right to copy
+ * data). A node does not release the resync permit between computing a checksum page and storing
+ * it. Checksum pages are therefore stored in the order in which their data was read. If a write
+ * comes too late to be reflected in a stored page, the node that made the write keeps the page
+ * marked as outdated.
  *
  * <p>Threading: one thread does the work that needs the resync permit, and another calls {@link
  * #tick}. The other methods may be called from any thread.
@@ -34,8 +35,8 @@ public final class BackgroundChecksumUpdater {
       System.getLogger(BackgroundChecksumUpdater.class.getName());
 
   /**
-   * The divisor that limits the time spent on storing checksum pages while clients are active. The
-   * time limit equals the tick interval divided by this number.
+   * The divisor that limits the time spent on storing checksum pages while clients are active. A
+   * value of 20 lets each periodic run use one twentieth of the interval between runs.
    */
   private static final int BUSY_TIME_DIVISOR = 20;
 
@@ -46,8 +47,9 @@ public final class BackgroundChecksumUpdater {
   private static final long STOP_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * The number of ticks in an aging period. If clients keep writing to the data of a page, the
-   * page's checksums are computed after one to two periods.
+   * The number of timer ticks in one period of the clock that measures how long pages wait for
+   * their checksums. Even if clients keep writing to a page's blocks, their checksums are computed
+   * after one to two periods.
    */
   private static final int AGING_TICKS = 12;
 
@@ -56,8 +58,9 @@ public final class BackgroundChecksumUpdater {
   private final ArrayChecksumManager checksums;
 
   /**
-   * The pages with newly computed checksums that have not been stored yet. The set covers the
-   * period since this node acquired the permit to copy data. Guarded by the set's own monitor.
+   * The pages with newly computed checksums that have not been stored yet. The set includes only
+   * the pages that were computed since this node acquired the resync permit (the exclusive right to
+   * copy data). Guarded by the set's own monitor.
    */
   private final Set<Integer> computedPages = new HashSet<>();
 
@@ -100,8 +103,8 @@ public final class BackgroundChecksumUpdater {
   }
 
   /**
-   * Returns the first range of blocks with stale checksums at or after {@code from}. Only pages
-   * that also contain valid checksums are considered.
+   * Returns the first range of blocks with stale checksums at or after {@code from}. The search
+   * skips checksum pages that contain no valid checksum at all.
    */
   public Optional<SectorRange> stale(long from) {
     return checksums
@@ -186,8 +189,8 @@ public final class BackgroundChecksumUpdater {
   }
 
   /**
-   * Stores the checksums computed since {@link #beginTurn}. Must be called before the permit to
-   * copy data is released.
+   * Stores the checksums computed since {@link #beginTurn}. Call this method while this node still
+   * holds the resync permit, which is the right to copy data between members.
    */
   public void endTurn() throws IOException {
     ChecksumSubsystem kept = checksums.kept().orElse(null);
@@ -212,10 +215,9 @@ public final class BackgroundChecksumUpdater {
   }
 
   /**
-   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. A crash
-   * invalidates a stored checksum page if the write-intent bitmap marks the page's data as dirty.
-   * This method therefore stores the checksum pages of dirty data only when it needs to free
-   * memory.
+   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. While a
+   * chunk is dirty in the write-intent bitmap, a crash would invalidate its stored checksums. This
+   * method therefore stores the checksums of dirty chunks only when it needs to free memory.
    *
    * @param besideClients whether clients have issued requests since the previous call
    */

@@ -28,10 +28,11 @@ import java.util.concurrent.Executor;
  * An operation that moves the checksum area to the new end of a growing array, so that the existing
  * checksums stay valid.
  *
- * <p>Clients keep running while the checksum pages are copied. The marks that flag outdated pages
- * change with every write. The marks are therefore copied while I/O is paused on all nodes, just
- * before the superblocks are written. The switch to the new area is atomic, because the array size
- * in the superblocks determines which checksum label is used.
+ * <p>Clients keep running while the checksum pages are copied. The area also contains a bitmap of
+ * outdated checksum pages, which client writes keep changing. That bitmap is therefore copied just
+ * before the superblocks are written, while I/O is paused on all nodes. Writing the new array size
+ * to the superblocks switches to the new area atomically, because the size determines where the
+ * checksum label is read.
  *
  * <p>If the array grows by less than the size of the checksum area, the new area overwrites the old
  * one. If the areas overlap, an interrupted move can lose checksums, which are then computed again.
@@ -53,8 +54,9 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
   private final ChecksumArea to;
 
   /**
-   * The marks of outdated pages, by slot and block. The marks are read only once, because writing
-   * them to the new area may overwrite the originals.
+   * The flags that mark checksum pages as outdated, keyed by slot and by the block that stores
+   * them. The flags are read only once, because writing them to the new checksum area may overwrite
+   * the originals.
    */
   private final Map<List<Integer>, BitSet> marks = new HashMap<>();
 
@@ -166,8 +168,8 @@ final class ChecksumAreaRelocator implements SuperblockWriter.ResizeListener {
   }
 
   /**
-   * Returns one block of outdated-page marks for the new area. In its own slot, this node also
-   * marks the pages of all new data blocks as outdated.
+   * Returns one block of the bitmap that flags outdated checksum pages, for use in the new checksum
+   * area. In this node's own slot, the pages that cover the newly added data are flagged as well.
    */
   private BitSet newMarks(int slot, int index) {
     var block = new BitSet();

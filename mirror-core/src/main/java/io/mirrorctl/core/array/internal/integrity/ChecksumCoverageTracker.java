@@ -21,8 +21,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
  */
 final class ChecksumCoverageTracker {
   /**
-   * The maximum number of pages that one scan step rereads. A page is reread after another node has
-   * stored it.
+   * The maximum number of checksum pages that are reread in one step of the scan. A page has to be
+   * reread when another node has rewritten it.
    */
   private static final int MAX_REREADS = 64;
 
@@ -55,7 +55,7 @@ final class ChecksumCoverageTracker {
     this.hints = hints;
   }
 
-  /** Reads the next block of the other nodes' outdated-page marks. */
+  /** Reads the next block of the bitmaps in which the other nodes mark outdated checksum pages. */
   void pollMarks() throws IOException {
     nextMarkBlock %= table.area().markBlocks();
     pollMarks(nextMarkBlock++);
@@ -136,8 +136,8 @@ final class ChecksumCoverageTracker {
   }
 
   /**
-   * Returns whether no node has checksums left to compute. Blocks whose copies differ get no
-   * checksum.
+   * Returns whether all nodes have finished computing checksums. A block that differs between the
+   * members stays without a checksum.
    */
   synchronized boolean isComplete() {
     return peerMarks.isEmpty() && table.nextUnfilled(0) < 0;

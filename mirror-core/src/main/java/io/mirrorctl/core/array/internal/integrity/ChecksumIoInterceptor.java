@@ -20,18 +20,17 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The checksum handling for client requests. A write records the checksums of its blocks, and a
- * read is verified.
+ * A hook that records checksums when clients write and verifies checksums when clients read.
  *
- * <p>The nodes of a shared array do not agree on the order of their writes, so a writer cannot know
- * the final checksum of a block. On a shared array, a write only marks the block's checksum as
- * stale. The checksum is marked as stale before the write starts, so that other nodes can detect
- * writes in flight. {@link ClusteredReadVerifier} explains how reads are verified.
+ * <p>On a shared array, a writer cannot know a block's final checksum, because another node may
+ * write the same block concurrently. A write to a shared array therefore only marks the block's
+ * checksum as stale. The checksum is marked as stale before the write starts, so that other nodes
+ * can detect writes in flight. {@link ClusteredReadVerifier} explains how reads are verified.
  *
  * <p>Offsets are in bytes from the start of the array. Each buffer is accessed starting at its
  * current position, and the position does not change.
  *
- * <p>Threading: any thread. Only the methods that throw {@link IOException} block.
+ * <p>Threading: any thread. A method can block only if it declares {@link IOException}.
  */
 public final class ChecksumIoInterceptor implements DataIntegrityHook {
   private final RangeLock ranges;
@@ -93,9 +92,10 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Returns the range that a request must lock in order to read the given bytes. If reads can be
-   * verified, the range covers whole checksum blocks, because checksums may be turned on before the
-   * request acquires the lock.
+   * Returns the range that a request must lock in order to read the given bytes. On an unshared
+   * array, where reads can be verified, the range is extended to whole checksum blocks. The range
+   * is extended even while checksums are off, because they may be turned on before the request
+   * acquires the lock.
    */
   @Override
   public SectorRange toHold(long offset, int length) {
@@ -176,9 +176,9 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Verifies data that was read from a shared array under a range lock. This method releases the
-   * range lock during a repair. A repair needs the resync permit, and the current holder of the
-   * permit may be waiting for the locked range.
+   * Verifies data that was read from a shared array under a range lock. If the data has to be
+   * repaired, this method first releases the range lock. Keeping the range lock could deadlock: a
+   * repair needs the cluster's resync lock, whose holder may be waiting for the same range.
    *
    * @return whether the range lock was released; if true, the caller must read again
    */
@@ -226,7 +226,10 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
     }
   }
 
-  /** Reads disputed blocks again while no node writes them, and repairs the incorrect copies. */
+  /**
+   * Rereads the disputed blocks, on which the members could not be shown to agree, while writes to
+   * them are suspended on all nodes. The incorrect copies are repaired.
+   */
   private void resolveDisputed(
       ChecksumSubsystem kept, SectorRange disputed, long offset, ByteBuffer data)
       throws IOException {

@@ -23,13 +23,15 @@ import java.util.concurrent.locks.Lock;
 import java.util.stream.LongStream;
 
 /**
- * A lookup for the checksums of blocks. An {@linkplain #expected expected} checksum is cheap to
- * obtain, but a mismatch with it does not prove corruption. An {@linkplain #authoritative
- * authoritative} checksum is read again from all members, and may be used to repair data.
+ * A lookup for the checksums of blocks. The {@linkplain #expected expected} method returns a
+ * checksum cheaply, but a block that does not match it is not necessarily corrupt. The {@linkplain
+ * #authoritative authoritative} method rereads the checksum from all members, so its result may be
+ * used to repair data.
  *
- * <p>Threading: any thread that is not inside the {@code MemberIoQuiesceGate}. On a shared array,
- * the caller must hold the resync permit. The checksum cache is cleared when the resync permit is
- * acquired.
+ * <p>Threading: may be called from any thread that has not entered the {@code MemberIoQuiesceGate}.
+ * On a shared array, the caller must hold the resync permit (the exclusive right to copy data
+ * between members). The checksum cache is cleared whenever this node acquires the right to copy
+ * data.
  */
 public final class ChecksumLookup {
 
@@ -175,9 +177,9 @@ public final class ChecksumLookup {
   /**
    * Removes the checksums of blocks whose data may have changed without a checksum update. A block
    * loses its checksum if its chunk needs a resync. After a failed flush, all blocks lose their
-   * checksums. The caller must obtain the checksums before calling this method. The order of the
-   * calls matters because a resync discards a chunk's checksums before it records the chunk as in
-   * sync.
+   * checksums. The caller must obtain the checksums before calling this method. A resync discards a
+   * chunk's checksums first, and only then records the chunk as in sync. Checking the chunk before
+   * obtaining its checksums could therefore give a wrong result.
    */
   BlockChecksums retainValid(SectorRange range, BlockChecksums values) {
     SectorRange inside = clampToArray(range);

@@ -4,8 +4,8 @@ import com.google.common.base.Ticker;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A throttle that limits the time that random client reads spend on loading checksum pages that are
- * not cached.
+ * A throttle that limits how much time random client reads may spend loading checksum pages from
+ * disk.
  *
  * <p>Threading: any thread.
  */
@@ -31,7 +31,7 @@ final class ChecksumPageReadThrottle {
     return ticker.read() - pausedUntil >= 0;
   }
 
-  /** Records the start of a read, and returns the argument for {@link #end}. */
+  /** Records the start of a read, and returns the start time to pass to {@link #end}. */
   long begin() {
     long began = ticker.read();
     pausedUntil = began + MIN_PAUSE_NANOS;

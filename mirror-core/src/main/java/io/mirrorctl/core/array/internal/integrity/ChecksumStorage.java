@@ -227,8 +227,8 @@ final class ChecksumStorage {
   }
 
   /**
-   * Writes blocks of the bitmap in which a slot marks outdated checksum pages. The blocks go to
-   * each member that receives writes and satisfies the predicate {@code to}.
+   * Writes blocks of a slot's marks, which are the bits that flag checksum pages as outdated. The
+   * blocks go to each member that receives writes and satisfies the predicate {@code to}.
    *
    * @param into the area to which the marks belong; nothing is written if it is no longer the
    *     current area

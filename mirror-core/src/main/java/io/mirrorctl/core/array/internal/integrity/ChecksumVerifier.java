@@ -149,9 +149,9 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * Returns a copy of the block that matches the checksum, if any member has one. The copy may even
-   * come from a member that is being rebuilt, because a matching checksum shows that the block is
-   * unchanged.
+   * Returns a copy of the block that matches the checksum, if any member has one. Even a member
+   * that is being rebuilt may supply the copy, because a matching checksum proves that its data is
+   * current.
    */
   private Optional<ByteBuffer> correctCopy(
       long block, Map<MirrorLeg, ByteBuffer> inSync, int checksum) throws IOException {
@@ -193,8 +193,9 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * Verifies the data that is about to replace unreadable sectors of one block. If the data is
-   * corrupt and another member's copy matches the checksum, the data is corrected from that copy.
+   * Verifies the data with which a read repair is about to overwrite the unreadable sectors of one
+   * block. If the data is corrupt and another member's copy matches the checksum, the data is
+   * corrected from that copy.
    *
    * @return false if the data is corrupt and cannot be corrected; the unreadable copy may then be
    *     the only correct one
@@ -322,7 +323,8 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
 
   /**
    * Copies one block into a client's buffer. The members' copies of the block have already been
-   * repaired in memory. The copies can still differ only if none of them matches the checksum.
+   * repaired in memory. If the copies still differ after the repair, none of them matches the
+   * checksum.
    */
   private static void copyToClient(
       MemberRangeBuffers copies, long block, long offset, ByteBuffer into) throws DeviceException {

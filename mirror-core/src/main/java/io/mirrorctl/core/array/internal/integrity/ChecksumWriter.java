@@ -27,20 +27,21 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A writer that stores this node's checksum state on the members, so that every valid checksum on
- * disk matches the data (invariant I13). The state consists of <em>marks</em>, which flag outdated
- * checksum pages, and <em>notes</em>, which are checksums that exist only in memory. The writer
- * uses no journal. Three rules keep the stored checksums consistent with the data.
+ * disk matches the data (invariant I13). One part of that state is the <em>marks</em>, which flag
+ * the checksum pages that are outdated. The other part is the <em>notes</em>, which are new
+ * checksums that so far exist only in memory. The writer uses no journal. Three rules keep the
+ * stored checksums consistent with the data.
  *
  * <ul>
- *   <li>A write to a chunk makes some checksum pages outdated. A chunk's bitmap bit stays set until
- *       the affected checksum pages are durably marked as outdated.
+ *   <li>Writing to a chunk makes its checksum pages outdated. The chunk's bit in the write-intent
+ *       bitmap stays set until those pages are durably marked as outdated.
  *   <li>A checksum page stays marked as outdated until it is durable on all members and has no new
  *       checksums pending in memory.
- *   <li>Checksum pages change only while every role has an in-sync member. A rebuild copies all
- *       checksum pages to the member that is being rebuilt.
+ *   <li>Checksum pages are not changed while the array is degraded. A rebuild copies all checksum
+ *       pages to the member that is being rebuilt.
  * </ul>
  *
- * <p>Threading: any thread may call this class, but not from inside the {@code
+ * <p>Threading: any thread may call this class, unless it has entered the {@code
  * MemberIoQuiesceGate}. On a shared array, only the node that is currently permitted to copy
  * between members may call {@link #store}.
  */
@@ -71,14 +72,15 @@ final class ChecksumWriter {
   private volatile boolean frozen;
 
   /**
-   * Serializes the writing of the marks for outdated pages, so that older marks never overwrite
-   * newer marks.
+   * The lock that is held while the bitmap of outdated checksum pages is written. It keeps an older
+   * version of that bitmap from overwriting a newer one.
    */
   private final ReentrantLock marking = new ReentrantLock();
 
   /**
-   * The {@link Epoch} in which the marks for outdated pages were last written. If the epoch has
-   * changed since, all marks must be written again. Guarded by {@code marking}.
+   * The array's {@link Epoch} (event count and loss count) when this node last wrote the marks that
+   * flag pages as outdated. If either count has changed, a member may have lost some marks, so all
+   * of them must be written again. Guarded by {@code marking}.
    */
   private @Nullable Epoch marksWritten;
 
@@ -131,8 +133,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Returns whether checksum pages may be written now. Writing pages requires the same conditions
-   * as clearing bitmap bits.
+   * Returns whether checksum pages may be written now. Pages may be written only at times when
+   * bitmap bits may be cleared.
    */
   boolean mayStore() {
     return !frozen && !access.isReadOnly() && slotStorage.clearableAtEvents().isPresent();
@@ -149,8 +151,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Writes the marks that flag checksum pages as outdated, if a member may still lack those marks.
-   * The next flush makes the marks durable.
+   * Records on the members which checksum pages are outdated, unless all members are known to have
+   * that information. The information becomes durable with the next flush.
    */
   void writeMarks() throws IOException {
     writeMarks(false);
@@ -175,16 +177,16 @@ final class ChecksumWriter {
   }
 
   /**
-   * Reads from the members which checksum pages the given slot has marked as outdated. This node
-   * then marks the same pages as outdated in memory.
+   * Reads the given slot's list of outdated checksum pages from the members. This node then treats
+   * the listed pages as outdated too.
    */
   void load(int slot) throws IOException {
     table.forget(storage.readMarks(slot));
   }
 
   /**
-   * Makes this node's marks for outdated checksum pages durable, and then clears the marks in the
-   * given slots.
+   * Clears the flags for outdated checksum pages in the given slots. Before clearing anything, this
+   * method makes this node's own flags durable.
    */
   void replace(List<Integer> slots) throws IOException {
     writeMarks(true);
@@ -202,8 +204,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Writes the checksum pages that have pending changes and clears their outdated marks, if pages
-   * may be written now.
+   * Writes the changed checksum pages to the members, after which they are no longer marked as
+   * outdated. Does nothing if pages must not be written at the moment.
    *
    * @param wanted selects the pages to write
    * @param nanos the time limit, after which no further write is started
@@ -217,8 +219,8 @@ final class ChecksumWriter {
   }
 
   /**
-   * Stores the pending pages from {@code from} to {@code end}, and returns whether it reached the
-   * end.
+   * Stores the pending checksum pages between {@code from} and {@code end}. Returns false if this
+   * method had to stop before reaching the end.
    */
   private boolean storeFrom(int from, int end, IntPredicate wanted, long began, long nanos)
       throws IOException {

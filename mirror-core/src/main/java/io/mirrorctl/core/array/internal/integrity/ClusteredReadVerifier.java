@@ -15,16 +15,17 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A verifier for reads on a shared array. The verification has up to three steps:
+ * A verifier that checks the data that is read from a shared array against its checksums. The
+ * verification has up to three steps:
  *
  * <ol>
- *   <li>The data is returned if it matches the cached checksum (its {@linkplain ReadChecksumCache
- *       hint}), or if no checksum is cached.
- *   <li>If the data does not match the cached checksum, the members are compared. If the members
- *       agree, another node has written the block.
- *   <li>If the members differ in two comparisons, the block is <em>disputed</em>. A read takes
- *       cluster locks only for a disputed block. The cluster locks stop all writes to the block
- *       until the {@link ChecksumVerifier} has determined the correct copy.
+ *   <li>The data is accepted if it matches the {@linkplain ReadChecksumCache cached checksum}, or
+ *       if no checksum is cached.
+ *   <li>Otherwise, the members' copies of the block are compared. If the copies are identical,
+ *       another node has written the block and the cached checksum is merely outdated.
+ *   <li>If the copies still differ in a second comparison, the block is <em>disputed</em>. A read
+ *       takes cluster locks only when the copies of a block keep differing. The cluster locks stop
+ *       all writes to the block until the {@link ChecksumVerifier} has determined the correct copy.
  * </ol>
  *
  * <p>Offsets are in bytes from the start of the array. Data starts at each buffer's current
@@ -110,9 +111,10 @@ final class ClusteredReadVerifier {
   }
 
   /**
-   * Checks data against the cached checksums, and compares the members if a block does not match
-   * (steps 1 and 2). If the members agree, their copy replaces the suspect data. The data must not
-   * exceed {@code ReadBalancingStrategy.UNIT_BYTES}.
+   * Checks data against the cached checksums, and compares the members if a block does not match.
+   * These checks are steps 1 and 2 in the class description. If all members hold the same data,
+   * that data replaces the mismatching data in the buffer. The data must not exceed {@code
+   * ReadBalancingStrategy.UNIT_BYTES}.
    *
    * @param always whether to verify at any cost, including blocks that the data covers only partly
    * @return the disputed blocks, which must be verified under cluster locks (step 3), if any
@@ -149,9 +151,9 @@ final class ClusteredReadVerifier {
   }
 
   /**
-   * Temporarily stops verifying the given blocks if their copies still differ. Further reads of the
-   * unresolved blocks then take no locks. This method is called at the end of the check under
-   * cluster locks (step 3), while the locks are still held.
+   * Temporarily stops verifying the given blocks if their copies still differ. Later reads of the
+   * blocks that still differ then take no locks. This method is called at the end of step 3 of the
+   * verification, while that step still holds its cluster locks.
    */
   void suspendVerificationIfUnresolved(SectorRange blocks) throws IOException {
     if (comparison.commonData(blocks).isPresent()) {

@@ -30,7 +30,8 @@ import java.util.function.UnaryOperator;
  * not undo each other's changes.
  *
  * <p>Threading: any thread. The only blocking methods are {@link #close} and the methods that throw
- * {@link IOException}. The token lock is acquired before {@link #io}.
+ * {@link IOException}. A thread that needs both locks takes the cluster's token lock first and the
+ * {@link #io} lock second.
  */
 public final class DamageLog {
   private static final System.Logger LOG = System.getLogger(DamageLog.class.getName());
@@ -94,8 +95,8 @@ public final class DamageLog {
   }
 
   /**
-   * Returns the collector that archives copies of data before recovery overwrites them. The
-   * collector receives the copies that recovery cannot prove to be incorrect.
+   * Returns the collector that archives copies of data before recovery overwrites them. A copy is
+   * archived if it might be the correct one, because recovery cannot prove it wrong.
    */
   public OverwrittenCopyArchiver discarded() {
     return discarded;
@@ -277,9 +278,9 @@ public final class DamageLog {
 
   /**
    * Saves this node's changes and, on a shared array, reads the changes of other nodes. This method
-   * is called after each sweep of the bitmap. The changes are saved on another thread, because a
-   * stopping node holds the array's cluster-wide lock (the token) while it waits for the bitmap
-   * sweep.
+   * is called after each sweep, the periodic pass that clears idle bits in the bitmap. Saving needs
+   * the array's cluster-wide lock (the token), which a stopping node holds while it waits for the
+   * sweep. To avoid a deadlock, the changes are saved on another thread.
    */
   public void tick() throws IOException {
     recentWrites.tick();

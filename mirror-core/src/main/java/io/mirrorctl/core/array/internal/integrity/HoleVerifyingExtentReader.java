@@ -22,7 +22,7 @@ import java.util.function.Supplier;
  * must therefore be confirmed by all other in-sync members or by the checksums. An unconfirmed hole
  * is reported as data, so that it is verified when a client reads it.
  *
- * <p>Threading: any thread that is not inside the {@link MemberIoQuiesceGate}.
+ * <p>Threading: may be called from any thread that has not entered the {@link MemberIoQuiesceGate}.
  */
 public record HoleVerifyingExtentReader(
     MemberSetManager members,
@@ -31,8 +31,9 @@ public record HoleVerifyingExtentReader(
     boolean isShared)
     implements AllocationMapReader {
   /**
-   * The maximum number of bytes that one request covers, which limits the checksums that must be
-   * read. Clients send another request for the rest.
+   * The maximum number of bytes that one extent query covers. The limit bounds the number of
+   * checksums that a query has to read. A client that asked about a longer range sends another
+   * query for the remainder.
    */
   private static final long MAX_VERIFIED_BYTES = 256L << 20;
 

@@ -20,11 +20,11 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * A reconciler that compares the in-sync members before a range is copied. {@link
- * RepairSourceSelector} selects the data to keep. The reconciler writes the selected data to the
- * source member, from which the range is then copied. If no valid checksum confirms the selected
- * data, the reconciler takes two precautions before writing. It lists the sectors as uncertain in
- * the {@link DamageLog}, and archives the other copies.
+ * A reconciler that decides which data survives when in-sync members differ in a range that is
+ * about to be copied. {@link RepairSourceSelector} selects the data to keep. The reconciler writes
+ * the selected data to the source member, from which the range is then copied. Unless a valid
+ * checksum confirms the selected data, the reconciler first archives the other copies and lists the
+ * sectors as uncertain in the {@link DamageLog}.
  *
  * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a
  * resync window.
@@ -45,9 +45,9 @@ public final class MemberCopyReconciler {
   private final boolean isShared;
 
   /**
-   * The checksum pages that have never been stored and whose chunks still need a resync.
-   * Remembering these pages avoids repeated page reads on a new array. Guarded by this object's
-   * monitor.
+   * The checksum pages that have never been written to disk and that cover chunks still awaiting a
+   * resync. Remembering these pages avoids repeated page reads on a new array. Guarded by this
+   * object's monitor.
    */
   private final BitSet blankPages = new BitSet();
 
@@ -57,7 +57,10 @@ public final class MemberCopyReconciler {
     this.isShared = isShared;
   }
 
-  /** Returns whether the range is known never to have had checksums. Does not block. */
+  /**
+   * Returns true if it is certain that the range has never had checksums. This method does not
+   * block.
+   */
   synchronized boolean isBlank(ChecksumSubsystem kept, SectorRange range) {
     return IntStream.range(kept.area().firstPage(range), kept.area().endPage(range))
         .allMatch(blankPages::get);
@@ -69,8 +72,9 @@ public final class MemberCopyReconciler {
   }
 
   /**
-   * Reconciles a range of at most {@code ReadBalancingStrategy.UNIT_BYTES}. Blocks that no member
-   * can read are skipped, and so are ranges that await their first checksums.
+   * Reconciles a range of at most {@code ReadBalancingStrategy.UNIT_BYTES}. Blocks that are
+   * unreadable on every member are skipped. Ranges whose checksums have never been computed are
+   * skipped too.
    *
    * @param equalizes whether the in-sync members are made equal even if no valid checksum
    *     identifies the correct copy
@@ -173,9 +177,10 @@ public final class MemberCopyReconciler {
   }
 
   /**
-   * Records a block as uncertain if its checksum matches only the copy on a returning member. The
-   * returning member's copy must not be chosen, because the in-sync copy may be newer rather than
-   * corrupt. An in-sync copy can fail its checksum if it was written just before a restart.
+   * Lists a block as uncertain if only a member that is being rebuilt has data that matches the
+   * block's checksum. The matching copy must not be used for a repair, because the in-sync members
+   * may have newer data rather than corrupt data. Data that was written just before a restart can
+   * be correct and still not match its stored checksum.
    */
   private void listReturningCopies(
       ChecksumVerifier verifier, MemberRangeBuffers copies, BlockChecksums unmarked)

@@ -145,8 +145,8 @@ public final class MemberRangeBuffers implements AutoCloseable {
   }
 
   /**
-   * Returns the wanted member if a copy of the range was read from that member. If no copy was read
-   * from the wanted member, returns the member that supplied the first copy.
+   * Returns the preferred member ({@code wanted}) if the range was read from it. Otherwise, returns
+   * the first member from which the range was read.
    */
   MirrorLeg legOf(Optional<MirrorLeg> wanted) {
     return images.keySet().stream()
@@ -163,7 +163,9 @@ public final class MemberRangeBuffers implements AutoCloseable {
         .ranges();
   }
 
-  /** Returns whether the range is a hole on all members, in which case there are no images. */
+  /**
+   * Returns whether the range is a hole on all members, in which case this object holds no buffers.
+   */
   boolean isHole() {
     return isHole;
   }

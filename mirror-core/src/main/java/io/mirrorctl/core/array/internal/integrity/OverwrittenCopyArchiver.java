@@ -13,8 +13,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * A collector that archives copies of data before recovery overwrites them. The collector receives
  * each overwritten copy that might have been the correct one. The archive lets an operator restore
- * a copy if recovery chose wrongly. The first copies wait in memory, because recovery starts during
- * assembly, when no archive is attached yet.
+ * a copy if recovery chose wrongly. Recovery starts during assembly, before the archive is
+ * available, so the earliest copies are buffered in memory.
  *
  * <p>Threading: any thread.
  */

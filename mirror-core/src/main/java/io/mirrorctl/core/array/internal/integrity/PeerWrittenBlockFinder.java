@@ -14,17 +14,16 @@ import java.util.BitSet;
 import java.util.List;
 
 /**
- * A query that finds the blocks of a shared array whose stored checksums may predate a write by
- * another node. If another node has written a block, the stored checksum may match the outdated
- * copy and must not be used to choose between copies.
+ * A query that finds the blocks of a shared array that another node may have written since their
+ * checksums were stored. The stored checksum of a rewritten block may still match the old data, so
+ * it cannot identify the correct copy.
  *
- * <p>Each slot records its node's writes coarsely, as dirty chunks and outdated checksum pages.
- * This class then asks the node that owns the slot for the exact blocks. A node does not reply if
- * it is dead, is leaving or runs an earlier release. If a node does not reply, all blocks in its
- * dirty chunks and outdated pages count as written.
+ * <p>A node's on-disk slot shows only roughly where the node has written: it lists dirty chunks and
+ * outdated checksum pages. To learn the exact blocks, this class asks the node itself. A node does
+ * not reply if it is dead, is leaving or runs an earlier release. If a node does not reply, it is
+ * assumed to have written every block in its dirty chunks and outdated pages.
  *
- * <p>Threading: any thread may call this class, unless it has entered the {@code
- * MemberIoQuiesceGate}.
+ * <p>Threading: may be called from any thread that is not inside the {@code MemberIoQuiesceGate}.
  */
 final class PeerWrittenBlockFinder {
   private final ClusterPort cluster;
@@ -40,8 +39,9 @@ final class PeerWrittenBlockFinder {
   /**
    * Returns the parts of the given range that other nodes may have written. The result may include
    * extra blocks but never omits a written block. The caller must hold a resync window for the
-   * range. Takeovers are blocked while this method reads each slot's marks for outdated checksum
-   * pages. A concurrent takeover could move marks into a slot that this method has already read.
+   * range. This method reads each slot's list of outdated checksum pages, and blocks takeovers
+   * while it does so. A takeover could otherwise move entries from a slot that has not been read
+   * yet into one that has, and they would be missed.
    */
   List<SectorRange> in(SectorRange range) throws IOException {
     List<SectorRange> written = new ArrayList<>();

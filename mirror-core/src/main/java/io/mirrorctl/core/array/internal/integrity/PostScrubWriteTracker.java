@@ -11,28 +11,31 @@ import java.util.List;
 /**
  * A record of this node's writes to sectors that another node has recently checked for damage. The
  * other node's damage reports arrive several seconds after its check. A damage report is obsolete
- * if this node has overwritten the sector since the check. A node checks for damage only inside its
- * resync window. A write therefore makes a damage report obsolete if it happens after the checking
- * node's window has ended.
+ * if this node has overwritten the sector since the check. A node checks a range only while it
+ * holds a resync window there, which suspends the writes of other nodes. Any write after the end of
+ * that window is therefore newer than the check.
  *
  * <p>Threading: any thread; no method blocks.
  */
 final class PostScrubWriteTracker {
   /**
-   * The number of sweep intervals for which writes are remembered. A node needs at most one sweep
-   * to save a damage report, and other nodes need at most one more to read it.
+   * How long writes are remembered, measured in intervals between bitmap sweeps. A damage report
+   * can take two intervals to arrive: one until a node saves it, and one until the other nodes read
+   * it.
    */
   private static final int SWEEPS = 4;
 
   /**
-   * The maximum number of written ranges that are tracked in one sweep interval. Writes beyond the
-   * limit are not tracked; at worst, an obsolete scrub finding then stays listed.
+   * The maximum number of written ranges that are tracked between two bitmap sweeps (the periodic
+   * passes that clear idle bits). Further writes are not tracked, so at worst a sector stays listed
+   * as damaged after it has been overwritten.
    */
   private static final int MAX_RANGES = 4096;
 
   /**
-   * The record of one interval between bitmap sweeps. The record holds the resync windows that
-   * ended during the interval, and any later writes inside those windows.
+   * The activity between two consecutive bitmap sweeps. The record holds the resync windows that
+   * other nodes finished in this interval. The record also holds the parts of those windows that
+   * this node wrote afterwards.
    */
   private record Interval(RangeSet<Long> examined, RangeSet<Long> written) {
     Interval() {
@@ -40,7 +43,10 @@ final class PostScrubWriteTracker {
     }
   }
 
-  /** The recent sweep intervals, newest first. */
+  /**
+   * What was checked and written in each of the last few intervals between bitmap sweeps, newest
+   * first.
+   */
   private final Deque<Interval> intervals = new ArrayDeque<>(List.of(new Interval()));
 
   private volatile boolean isWatching;
@@ -55,8 +61,8 @@ final class PostScrubWriteTracker {
   }
 
   /**
-   * Forgets the earlier writes to a range that is being checked. The earlier writes no longer
-   * matter, because the findings of the check are more recent.
+   * Forgets the writes recorded so far for a range that another node is now checking. The check
+   * will see the data of those writes, so they cannot make its findings obsolete.
    */
   synchronized void examining(SectorRange range) {
     for (Interval interval : intervals) {

@@ -4,10 +4,10 @@ import io.mirrorctl.core.block.SectorRange;
 import java.util.concurrent.atomic.AtomicLongArray;
 
 /**
- * Counters for the writes and repairs in each region of an array. The counters of a range yield a
- * value called a stamp. If a range has the same stamp before and after a read, nothing in the range
- * changed during the read. Regions share counters, so a different stamp does not prove that the
- * range changed.
+ * Counters for the writes and repairs in each region of an array. The counters that cover a range
+ * are combined into one value, the stamp of the range. If a range has the same stamp before and
+ * after a read, nothing in the range changed during the read. Several regions share each counter,
+ * so a range's stamp can change even though the range did not.
  *
  * <p>Threading: any thread; no method blocks.
  */

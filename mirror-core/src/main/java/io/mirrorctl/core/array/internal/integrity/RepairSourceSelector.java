@@ -23,9 +23,9 @@ import java.util.Optional;
  *       supplies the copy.
  * </ol>
  *
- * <p>Only a match with a valid checksum proves that the chosen copy is correct. Without a valid
- * checksum, flushed writes are preserved only because every in-sync member has them. The rules that
- * work without a valid checksum must never be applied to a member that is being rebuilt.
+ * <p>Only a match with a valid checksum proves that the chosen copy is correct. The other rules
+ * never lose a flushed write, but only because they choose among in-sync members, which all have
+ * that write. These other rules must therefore never be applied to a member that is being rebuilt.
  */
 final class RepairSourceSelector {
   private RepairSourceSelector() {}
@@ -40,7 +40,8 @@ final class RepairSourceSelector {
   }
 
   /**
-   * Chooses among the copies of in-sync members when no valid checksum identifies the correct one.
+   * Chooses which in-sync member's copy of a block to keep when no valid checksum shows which copy
+   * is correct.
    *
    * @param reader the member that serves reads of the block
    * @param lastKnown a checksum that a later write may have superseded

@@ -13,9 +13,9 @@ import java.util.function.Supplier;
 /**
  * A detector for reads that return corrupt data although the member stores the correct data. A
  * faulty cable or controller can corrupt data in transit. After a corrupt transfer, verification
- * reads the block again and finds nothing to repair. The detector blames the first read if
- * verification changed the client's data although the block itself stayed unchanged. A block counts
- * as unchanged if it was neither written nor repaired between the two reads.
+ * reads the block again and finds nothing to repair. If the second read returns different data
+ * although the block has not changed, the first read must have been corrupted in transit. A block
+ * counts as unchanged if it was neither written nor repaired between the two reads.
  *
  * <p>Threading: any thread.
  *

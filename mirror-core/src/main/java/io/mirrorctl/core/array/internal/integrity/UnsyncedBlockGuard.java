@@ -29,10 +29,11 @@ import java.util.stream.LongStream;
  * an unshared array that has checksums.
  *
  * <ul>
- *   <li>A resync may choose any in-sync member as its source, so a read must not return data that
- *       only some members hold (I10). A read waits for overlapping writes, and reconciles any
- *       blocks that still need a resync.
- *   <li>A partial write discards a block's checksum, so the guard verifies the block first.
+ *   <li>A read must not return data that only some members hold, because a resync could later
+ *       overwrite that data from any in-sync member (I10). Each read therefore waits for
+ *       overlapping writes, and then resyncs any of its blocks that still need it.
+ *   <li>Writing part of a block discards the block's checksum, so the guard verifies the block
+ *       before the write.
  * </ul>
  *
  * <p>Threading: any thread. Only the methods that throw {@link IOException} can block.
@@ -114,7 +115,7 @@ public record UnsyncedBlockGuard(
   }
 
   /**
-   * Returns the partially overwritten blocks of a write. A block is included only if its checksum
+   * Returns the blocks that a write covers only in part. A block is included only if its checksum
    * is cheap to verify.
    */
   @Override

@@ -150,8 +150,8 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Throws if the array is being stopped. The caller must hold a range lock, so that a stop that
-   * begins after this check waits for the caller.
+   * Throws if the array is being stopped. The caller must hold a range lock. If the array starts to
+   * stop after this check, the range lock makes it wait for the caller.
    */
   public void checkNotStopping() throws DeviceException {
     if (refusing) {
@@ -323,8 +323,8 @@ public final class ArrayIoPath {
 
   /**
    * Returns whether a part of a read must be repeated because a write started or failed during the
-   * read. The read need not be repeated if its data came from the member that a resync would copy
-   * from.
+   * read. No repeat is needed if the data came from the member that would be the source of a
+   * resync.
    */
   boolean isRaced(MemberSet set, ReadMemberSelector.Part part, long failedBefore)
       throws IOException {
@@ -341,9 +341,9 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Removes overwritten sectors from the bad-block logs on disk, so that the new data stays
-   * readable after a power failure. As long as the members may differ, this method leaves the logs
-   * on disk unchanged, because readers and the resync rely on those logs.
+   * Removes sectors from the on-disk bad-block logs after they have been rewritten, so that the new
+   * data stays readable after a power failure. While any chunk still has to be copied, the on-disk
+   * logs are left unchanged, because readers and the resync rely on them.
    */
   private void recordRepairedSectors() throws IOException {
     if (members.current().hasRepairedSectors() && bitmap.neededChunks() == 0) {
@@ -404,9 +404,9 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Durably writes data for an operation that has already started, anywhere in the array. The write
-   * completes even if the client disconnects or the array is being stopped. The caller must hold
-   * the range lock.
+   * Writes data durably as part of an operation that has already started. The data may lie anywhere
+   * in the array. The write completes even if the client disconnects or the array is being stopped.
+   * The caller must hold the range lock.
    */
   public void continueWrite(long offset, ByteBuffer from) throws IOException {
     continueWrite(offset, from, true);
@@ -543,9 +543,9 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Returns the sectors of the given range that lie inside the array. The given range may extend
-   * past the end of the array, but only to the next sector boundary of the members. The range is
-   * checked again here, because the array may have shrunk since the request arrived.
+   * Returns the sectors of the given range that lie inside the array. The range may extend past the
+   * end of the array only as far as needed to fill the members' last sector. The range is checked
+   * again here, because the array may have shrunk since the request arrived.
    *
    * @param end the end of the array as the caller sees it
    */

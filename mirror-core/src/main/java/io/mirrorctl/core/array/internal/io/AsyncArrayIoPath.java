@@ -24,18 +24,19 @@ import org.jspecify.annotations.Nullable;
 /**
  * The asynchronous path for client requests. Many requests can be started with a single {@link
  * Batch#submit}, and no thread blocks while they are in flight. Asynchronous requests follow the
- * same rules as the blocking requests in {@link ArrayIoPath}. This class does not start a request
- * that must wait for anything other than the bitmap. A request that fails continues in {@link
- * ArrayIoPath}, and keeps its range lock and its bitmap bits.
+ * same rules as the blocking requests in {@link ArrayIoPath}. An asynchronous request may wait for
+ * its bitmap bits to become durable. If a request would have to wait for anything else, this class
+ * declines to start it. A failed request is handed over to {@link ArrayIoPath}, and keeps its range
+ * lock and its bitmap bits.
  *
  * <p>Units: offsets and lengths are in bytes of the array, and are aligned to whole sectors of the
  * members.
  */
 public final class AsyncArrayIoPath {
   /**
-   * The limit on I/O threads. When the limit is reached, this class stops starting requests.
-   * Further requests run on the threads of the NBD or iSCSI server, and that server limits its own
-   * thread count.
+   * The maximum number of I/O threads. When the limit is reached, this class starts no more
+   * asynchronous requests. Further requests run on the threads of the NBD or iSCSI server, which
+   * has its own thread limit.
    */
   static final int MAX_THREADS = 256;
 
@@ -332,9 +333,9 @@ public final class AsyncArrayIoPath {
     }
 
     /**
-     * Returns whether the data that was read may still be rolled back. The order of the checks
-     * matters, because a failed write first marks its range for resync and only then stops counting
-     * as in flight.
+     * Returns whether the data that was just read could still revert to an older version. The order
+     * of the checks matters. A failed write marks its range for resync first, and stops counting as
+     * in flight afterwards.
      */
     private boolean mayBeUndone() {
       try {

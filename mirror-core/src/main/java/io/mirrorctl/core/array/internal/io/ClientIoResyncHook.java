@@ -7,18 +7,26 @@ import java.util.List;
 import java.util.function.BooleanSupplier;
 
 /**
- * A hook that keeps client requests consistent with a resync. Some features, such as checksums, let
- * a resync copy from any in-sync member and therefore need this hook. If the feature that uses the
+ * A hook that keeps client requests consistent with a resync. The hook is needed when a resync may
+ * copy from any in-sync member, as it does when checksums are enabled. If the feature that uses the
  * hook is off, the hook does not affect requests.
  */
 public interface ClientIoResyncHook {
-  /** Returns whether a read has to lock its range and call {@link #reconcile}. */
+  /**
+   * Returns whether a read must lock its range and call {@link #reconcile}. This is needed only
+   * while the range is waiting for a resync.
+   */
   boolean awaitsResync(SectorRange range);
 
-  /** Returns whether an unlocked read must be repeated under the range lock. */
+  /**
+   * Returns whether a read that did not lock its range may have seen an incomplete write, and so
+   * must be repeated under the range lock.
+   */
   boolean mayHaveSeenWrite(SectorRange range, BooleanSupplier hasWriteFailed);
 
-  /** Replaces the data in a read buffer with the version that will survive the resync. */
+  /**
+   * Replaces the data in a read buffer with the data that all members will hold after the resync.
+   */
   void reconcile(long offset, ByteBuffer data) throws IOException;
 
   /** Returns the blocks that {@link #verifyBeforeWrite} would read. This method does not wait. */

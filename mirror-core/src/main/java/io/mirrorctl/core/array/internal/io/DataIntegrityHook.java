@@ -39,8 +39,8 @@ public interface DataIntegrityHook {
   void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException;
 
   /**
-   * Verifies a read for a caller that holds the range lock. If a repair requires it, this method
-   * releases the range lock temporarily. Returns whether the caller has to repeat the read.
+   * Verifies a read for a caller that holds the range lock. This method may release the range lock
+   * temporarily in order to repair the data. Returns whether the caller has to repeat the read.
    */
   boolean verifyHeld(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException;
 }

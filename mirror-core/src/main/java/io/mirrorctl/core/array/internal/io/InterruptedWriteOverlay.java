@@ -3,13 +3,13 @@ package io.mirrorctl.core.array.internal.io;
 import java.nio.ByteBuffer;
 
 /**
- * An overlay of data that is not on the members but that reads must return. A read-only array uses
- * an overlay for interrupted writes that the array cannot complete.
+ * Data that reads must return although it has not reached the members. A read-only array cannot
+ * complete an interrupted write, so it overlays the write's data on the results of reads instead.
  */
 public interface InterruptedWriteOverlay {
   /**
-   * Copies overlay data into the buffer of a read that starts at the given offset. Only the data
-   * that overlaps the read is copied.
+   * Copies the data of an interrupted atomic write over the result of a read that started at the
+   * given offset. Only the data that overlaps the read is copied.
    */
   void showIn(long at, ByteBuffer read);
 }

@@ -19,9 +19,9 @@ import java.util.function.Consumer;
 
 /**
  * The dispatcher that sends an operation to all writable members and handles member failures
- * (decision 2). If at least one in-sync member completes the operation, the members that failed are
- * marked faulty. If no in-sync member completes the operation, all members stay in the array and
- * the caller receives the error.
+ * (docs/decisions.md, decision 2). If at least one in-sync member completes the operation, the
+ * members that failed are marked faulty. If no in-sync member completes the operation, all members
+ * stay in the array and the caller receives the error.
  */
 public final class MemberWriteDispatcher {
   /** An empty range, used for operations that must not be blocked by a resync window. */
@@ -42,12 +42,15 @@ public final class MemberWriteDispatcher {
 
   private volatile String lastLoss = "";
 
-  /** The value that {@code losses} had when a flush last returned an error to a client. */
+  /**
+   * The number of write-loss events ({@code losses}) that clients have already been told about
+   * through a failed flush.
+   */
   private volatile long reportedLosses;
 
   /**
-   * The number of storage restarts that caused a loss of writes. The {@code restartsKnown} field
-   * holds the number of restarts counted when the last successful flush began.
+   * The number of storage restarts in which writes were lost. The {@code restartsKnown} field holds
+   * the value that this counter had at the start of the last successful flush.
    */
   private final AtomicLong restarts = new AtomicLong();
 
@@ -152,9 +155,9 @@ public final class MemberWriteDispatcher {
   }
 
   /**
-   * Returns whether a flush has failed on a member that had to remain in the array. After a failed
-   * flush, a power failure may lose earlier writes even if later flushes succeed. No bitmap bit may
-   * be cleared once this method returns true.
+   * Returns whether a flush has failed on a member that had to remain in the array. Once a flush
+   * has failed, the writes that preceded it may be lost in a power failure, even if later flushes
+   * succeed. No bitmap bit may be cleared once this method returns true.
    */
   public boolean isDoubtful() {
     return doubtful;
@@ -162,8 +165,8 @@ public final class MemberWriteDispatcher {
 
   /**
    * Records an I/O failure on a member that has to remain in the array. After a failed flush,
-   * earlier acknowledged writes on the member may never become durable. Unlike a failed flush, a
-   * failed durable write may affect only its own data, and the writer receives the error.
+   * earlier acknowledged writes on the member may never become durable. A failed durable (FUA)
+   * write puts only its own data at risk, and its caller receives the error.
    */
   public void doubt(ParallelMemberIo.Failure failure, Durable asked) {
     if (DeviceException.kindOf(failure.cause()) == IoFailure.NO_SPACE) {

@@ -23,9 +23,9 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * One operation that is sent to all writable members. The operation is retried until each writable
- * member has either completed the operation or been selected to be marked faulty (decision 2). The
- * code calls a member "condemned" once the member is selected to be marked faulty.
+ * A write operation that is sent to all writable members. The operation is retried until each of
+ * these members has either completed it or failed and been taken out of use (decision 2). A member
+ * that has failed but is not marked faulty yet is called "condemned" in the code.
  *
  * <p>Threading: used by one thread at a time.
  */
@@ -57,7 +57,7 @@ public final class MirroredWriteOperation {
 
   /** The outcome of one attempt. */
   private enum Outcome {
-    /** Every receiving member has completed the operation. */
+    /** The operation has completed on every member that receives writes. */
     DONE,
     /**
      * The operation has completed on all members except those that are about to be marked faulty.
@@ -133,8 +133,8 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Runs the operation like {@link #runUntilAcknowledgeable}, but does not wait until member
-   * failures have been recorded.
+   * Runs the operation like {@link #runUntilAcknowledgeable}. If a member fails, however, this
+   * method does not wait for the failure to be recorded in the superblocks.
    */
   void runOnReceivers() throws IOException {
     Outcome outcome = Outcome.FAILED;
@@ -204,8 +204,8 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Returns whether the operation may be acknowledged without further work, given that all members
-   * have completed the operation.
+   * Returns whether an operation that has completed on all members can be acknowledged immediately,
+   * without a metadata update first.
    */
   private boolean isPlain() {
     return !members.isUnsettled() && !isAnyBad() && !members.current().hasRepairedSectors();
@@ -317,9 +317,9 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Returns the outcome of an attempt in which no member failed. The caller must be inside the
-   * {@link MemberIoQuiesceGate}, so that no change of members can complete before this call. A
-   * completed change would hide the fact that the attempt skipped a member.
+   * Returns the outcome of a write attempt in which no member failed. The caller must be inside the
+   * {@link MemberIoQuiesceGate}, which keeps a pending change of members from completing. Once that
+   * change had completed, this method could no longer tell that the write had skipped a member.
    */
   private Outcome withoutFailure() {
     return members.isUnsettled() ? Outcome.UNSETTLED : Outcome.DONE;
@@ -335,8 +335,8 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Returns whether an in-sync member has completed the operation. Also returns true if several
-   * members have each completed a part and the parts cover the whole operation.
+   * Returns whether an in-sync member has completed the operation. The result is also true if the
+   * operation partly failed on several members, but every sector succeeded on at least one.
    *
    * @param failures the failures, which may include members that completed a part
    */

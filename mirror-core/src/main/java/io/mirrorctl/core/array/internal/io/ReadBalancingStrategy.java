@@ -102,9 +102,9 @@ public enum ReadBalancingStrategy {
   }
 
   /**
-   * Computes the hash that selects the member from which a region of the array is read. Each region
-   * is {@code UNIT_BYTES} long. All nodes must use the same hash function. If the hash function
-   * changes, the version number in the cluster's join parameters must change too.
+   * Computes the hash that decides which member serves the reads of a region. Each region is {@code
+   * UNIT_BYTES} long. All nodes must use the same hash function. If you change the hash function,
+   * also change the version number in the parameters with which nodes join the cluster.
    */
   private static long hash(MirrorLeg leg, long unit) {
     var uuid = leg.member().uuid();

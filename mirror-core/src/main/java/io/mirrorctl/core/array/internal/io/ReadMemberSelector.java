@@ -110,9 +110,9 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns whether the read could use another responsive member with the same data instead of
-   * waiting for the selected member. The result is false if other nodes may be writing, because the
-   * members may then differ.
+   * Returns whether another responsive member has the same data, so that the read need not wait for
+   * the selected member. The result is false if other nodes may be writing, because the members may
+   * then differ.
    */
   boolean hasAlternative(MemberSet set, Part part) {
     return set.inSync().size() > 1
@@ -125,8 +125,8 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns whether all in-sync members have the same data in the range. Also returns true if the
-   * {@link ReadPolicy} would choose the same member regardless of any differences.
+   * Returns whether all in-sync members have the same data in the range. If the {@link ReadPolicy}
+   * does not need this information to choose a member, the result is always true.
    */
   boolean isSettled(MemberSet set, long offset, long length) {
     if (set.inSync().size() == 1 || !policy.dependsOnSettled()) {
@@ -137,9 +137,9 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns whether the part may contain newly written data that a failed member lacks. If the
-   * array restarts before the member's failure is recorded on disk, a read could return the
-   * member's old data.
+   * Returns whether this part of a read may contain new data that a failed member lacks. Until the
+   * member's failure is recorded on disk, a restart of the array could bring back the member's old
+   * data.
    */
   boolean mayBeUndone(MemberSet set, Part part) {
     return set.inSync().size() > 1

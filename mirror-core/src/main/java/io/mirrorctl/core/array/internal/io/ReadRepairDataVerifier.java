@@ -11,8 +11,8 @@ import java.util.Set;
  */
 public interface ReadRepairDataVerifier {
   /**
-   * Corrects the data if necessary, and returns whether the data may be written to the members that
-   * failed the read.
+   * Verifies the data that is to repair the members that failed a read, and corrects it if
+   * necessary. Returns whether the data may be written to those members.
    */
   boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
       throws IOException;

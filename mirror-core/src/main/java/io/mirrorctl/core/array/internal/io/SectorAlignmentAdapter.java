@@ -168,8 +168,8 @@ public final class SectorAlignmentAdapter {
 
   /**
    * Discards the range and ensures that later reads return zeroes, regardless of what the members
-   * currently support. Zeroing keeps the members identical. Clients may also assume that a
-   * discarded range contains zeroes.
+   * currently support. Zeroing keeps the members identical. In addition, clients might rely on a
+   * discarded range reading as zeroes.
    */
   void discard(long offset, long length, Set<WriteOption> options) throws IOException {
     data.checkRequest(offset, length);

@@ -20,13 +20,13 @@ import java.util.function.BiConsumer;
  * A list of resync windows, which are the ranges that other nodes are copying. This node must not
  * write inside another node's resync window (invariant I3). The list also tracks this node's writes
  * in flight, so that this node can report when the writes have completed. A write checks for resync
- * windows and registers itself in one atomic step. If the check and the registration were separate
- * steps, another node could announce a window between them.
+ * windows and registers itself in one atomic step. With two separate steps, another node could
+ * announce a window after the check but before the write is registered.
  *
- * <p>Contract: after {@link #suspend} returns, no registered write overlaps the windows of the
- * given slot. The guarantee lasts until {@code suspend} is called again for the same slot. While
- * its write is registered, a thread may wait only for its own I/O on the members. The thread must
- * deregister the write before it waits for anything else, such as the recording of a member
+ * <p>Contract: after {@link #suspend} returns, no registered write overlaps the resync windows of
+ * the given slot. The guarantee lasts until {@code suspend} is called again for the same slot. A
+ * thread that has registered a write here may wait only for its own I/O on the members. The thread
+ * must deregister the write before it waits for anything else, such as the recording of a member
  * failure.
  *
  * <p>Threading: may be used from any thread.

@@ -160,8 +160,8 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Stops all I/O, like {@link #overruled}, because another owner has changed the array's members.
-   * The ownership records on the disks identify the other owner.
+   * Stops all I/O, like {@link #overruled}, because another cluster or node has changed the array's
+   * members. The ownership records on the disks identify the cluster or node that made the change.
    */
   public void changedByOtherOwner(String reason) {
     claims.ifPresent(OwnershipClaimManager::checkNow);
@@ -183,8 +183,8 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Checks the member disks. If the clients are idle, this method accesses only disks that are
-   * known to be unreachable.
+   * Checks the member disks. While clients are idle, only the disks that have been reported as
+   * unreachable are checked.
    */
   private void checkDisks() {
     silent.poll();
@@ -262,11 +262,11 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Records in the cluster that the array has started. The first node to start the array records
-   * the member list in the cluster, and then writes the superblocks with an incremented event
-   * count. If the superblocks were written first, a crash could leave the disks and the cluster
-   * inconsistent. The cluster would still allow the array to start from missing members that a
-   * superblock had already dropped.
+   * Records in the cluster that the array has started. The first node to start the array stores the
+   * member list in the cluster, and only then writes the superblocks with a higher event count. In
+   * the opposite order, a crash between the two steps would leave an outdated member list in the
+   * cluster. The outdated list could allow the array to start from a disk that the superblocks had
+   * already dropped.
    */
   private void recordStart() throws IOException {
     MemberSet set = members.current();
@@ -392,7 +392,7 @@ public final class ArrayLifecycle {
     return keptAll;
   }
 
-  /** The owner that a standalone node writes into the ownership records of a clustered array. */
+  /** The identity that a standalone node records as the owner when it uses a clustered array. */
   private static final class StandaloneClaimant implements ClusterPort.Claimant {
     private final ArrayOwnerIdentity owner;
     private final Consumer<String> overruled;

@@ -102,8 +102,8 @@ public final class ArrayStartupMetadataWriter {
   /**
    * Records in the superblocks which members are being rebuilt. This method must run before the
    * bitmap slots are written, because writing the slots destroys the evidence that a member is
-   * outdated. An absent member's superblock may have the current event count and still record a
-   * different array state.
+   * outdated. A missing member may record a different state of the array, even though its
+   * superblock has the current event count.
    */
   private void recordRebuildingMembers() throws IOException {
     MemberSet set = members.current();
@@ -121,9 +121,9 @@ public final class ArrayStartupMetadataWriter {
   }
 
   /**
-   * Marks ranges for resync if delayed writes from this node may have made the members differ
-   * there. If a delayed write may have changed a bitmap slot, the whole array is marked, because
-   * another node may now own the slot.
+   * Marks for resync the ranges in which the members may differ because of late writes (writes that
+   * completed after this node's lease had expired). The whole array is marked if a late write may
+   * have changed a bitmap slot, because that slot may now belong to another node.
    */
   private void markLate(PostLeaseWriteImpact late) throws IOException {
     List<SectorRange> needed =
@@ -136,10 +136,11 @@ public final class ArrayStartupMetadataWriter {
   }
 
   /**
-   * Increments the event count a second time if the array has no bitmap. An array without a bitmap
-   * has no trace (rollback detection counter) that could reveal a stale member. To compensate, the
-   * array increments its event count twice at each start and each stop. A crash makes a member miss
-   * at most one increment, so a member that has missed two is known to be stale.
+   * Increments the event count a second time if the array has no bitmap. The counter that normally
+   * reveals a stale member (the trace) is stored in the bitmap, so an array without a bitmap lacks
+   * it. An array without a bitmap instead increments its event count twice at each start and each
+   * stop. A crash can leave a member at most one increment behind, so a member that is two behind
+   * must be stale.
    */
   static void leaveTraceWithoutBitmap(BitmapKind kind, MemberSetManager members)
       throws IOException {

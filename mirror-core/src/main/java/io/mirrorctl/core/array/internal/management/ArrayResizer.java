@@ -28,9 +28,9 @@ import java.lang.System.Logger.Level;
 
 /**
  * Changes the size of an array. This node's bitmap always covers at least the size that the
- * superblocks record: the bitmap grows before the superblocks are updated, and shrinks afterwards.
- * A crash therefore leaves either the old or the new size, with every bit that is needed. No node
- * copies data during a resize.
+ * superblocks record. The bitmap therefore grows before the superblocks are updated, and shrinks
+ * only afterwards. After a crash, the array has either its old or its new size, and the bitmap
+ * covers all of it. No node copies data during a resize.
  */
 public final class ArrayResizer {
   private static final System.Logger LOG = System.getLogger(ArrayResizer.class.getName());
@@ -231,9 +231,9 @@ public final class ArrayResizer {
   }
 
   /**
-   * Restores the bitmap to the array's size after a failed attempt to grow the array. This method
-   * fails only if the array is being stopped. The next node that assembles the array uses the size
-   * in the superblocks.
+   * Shrinks the bitmap back to the array's size after an attempt to grow the array has failed.
+   * Shrinking the bitmap fails only if the array is being stopped. The next node that assembles the
+   * array takes the size from the superblocks anyway.
    */
   private void restoreBitmapSize() {
     var now = new BitmapGeometry(members.current().sizeSectors(), bitmap.geometry().chunkBytes());
@@ -259,8 +259,9 @@ public final class ArrayResizer {
   }
 
   /**
-   * Records the new size in the superblocks. This method checks the array's state a second time.
-   * Since the first check, a node may have completed a change that a dead node left unfinished.
+   * Records the new size in the superblocks. This method first checks again that the array can be
+   * resized. The array may have changed since the first check, because a surviving node may have
+   * completed a dead node's unfinished change.
    */
   private void change(MemberSet before, BitmapGeometry next) throws IOException {
     long sectors = next.syncSizeSectors();

@@ -52,7 +52,8 @@ public final class AutomaticReAdd {
   private static final Duration INTERVAL = Duration.ofSeconds(1);
 
   /**
-   * The maximum expected time for other nodes to get ready to re-add a disk that they can reach.
+   * The longest time that the other nodes are expected to need until they are ready to re-add a
+   * disk that they can reach.
    */
   private static final Duration PEER_GRACE = Duration.ofSeconds(10);
 
@@ -232,8 +233,9 @@ public final class AutomaticReAdd {
   }
 
   /**
-   * Removes each faulty member whose address now belongs to another member. Two members can share
-   * an address if a node adds a new disk there without ever having opened the faulty member.
+   * Removes each faulty member whose address now belongs to another member. A node that never
+   * opened the faulty member can add a new disk at the same address, which leaves two members with
+   * one address.
    */
   private void removeSuperseded(MemberSet set) throws IOException {
     for (MirrorLeg leg : set.legs()) {

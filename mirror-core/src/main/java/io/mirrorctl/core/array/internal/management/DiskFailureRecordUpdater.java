@@ -21,9 +21,9 @@ import java.util.UUID;
 
 /**
  * Keeps the {@link DiskFailureRecord} consistent with the state of the array. This class records
- * facts that are not reported through I/O errors. The class records which members were missing at
- * startup, and which members have returned or been replaced. The class also records read errors on
- * the last in-sync member.
+ * the disk events that no I/O error reports. It records which members were missing at startup, and
+ * which members have returned or been replaced. It also records read errors on the last in-sync
+ * member.
  *
  * <p>Threading: one thread at a time.
  */

@@ -9,8 +9,8 @@ import java.nio.ByteBuffer;
 import java.util.OptionalLong;
 
 /**
- * A test write for a disk that ran out of space. The test checks whether the disk can allocate
- * storage again, and changes no data.
+ * A test write for a disk that ran out of space. The write shows whether the disk can allocate
+ * storage again, but leaves the disk's contents unchanged.
  */
 final class DiskSpaceProbe {
   private static final int BYTES = 1 << 20;
@@ -21,10 +21,10 @@ final class DiskSpaceProbe {
   private DiskSpaceProbe() {}
 
   /**
-   * Reads the first hole (unallocated range) of the data area and writes the same bytes back, which
-   * forces the disk to allocate space. If the data area has no hole, this method rewrites the start
-   * of the area; on copy-on-write storage, a rewrite also needs space. The caller must ensure that
-   * no node re-adds the disk during this call.
+   * Tests whether the disk can allocate space. This method reads the first hole (unallocated range)
+   * of the data area and writes the same bytes back. If the data area has no hole, this method
+   * rewrites the start of the area instead. On copy-on-write storage, even overwriting existing
+   * data needs new space. The caller must ensure that no node re-adds the disk during this call.
    */
   static void run(BlockDevice disk, Superblock superblock) throws IOException {
     long start = superblock.dataOffset() * SectorRange.SECTOR_BYTES;

@@ -125,8 +125,9 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Returns whether the disk has this array's announcement, which is a superblock that lists no
-   * members. A node leaves an announcement behind if it dies while adding the disk.
+   * Returns whether the disk carries the temporary superblock that announces a new disk of this
+   * array. The temporary superblock lists no members. A node leaves the temporary superblock behind
+   * if it dies while adding the disk.
    */
   private boolean isAnnouncement(BlockDevice device) throws IOException {
     return MemberMetadata.read(device).superblock()
@@ -217,8 +218,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Rejects a disk whose sectors are larger than a client's smallest write. If clients could write
-   * part of a sector, one node could overwrite another node's change with old data.
+   * Rejects a disk whose sectors are larger than a client's smallest write. Writing part of a
+   * sector requires read-modify-write, which could undo another node's write to the same sector.
    */
   private void checkClientsWriteWhole(BlockDevice device, int sector) throws ArrayException {
     int block = sectorSize.bytes();
@@ -240,8 +241,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Verifies that all members can be written in sectors of the given size. The array uses this
-   * sector size after the disk has joined.
+   * Verifies that all members can be written in sectors of the given size. The given size is the
+   * one that the array will use once the new disk has been added.
    */
   private void checkSectorsFit(BlockDevice device, int sector) throws ArrayException {
     long step = sector / SectorRange.SECTOR_BYTES;
@@ -394,8 +395,8 @@ public final class NewMemberDiskInitializer {
 
   /**
    * Records in the disk's superblock that the disk needs a full rebuild. Call this method before
-   * writing the disk's bitmap slots, because writing the slots destroys the evidence that the disk
-   * is an older snapshot. If the re-add is interrupted after the slots are written, only the
+   * overwriting the disk's bitmap slots. The old slots are the evidence that the disk was restored
+   * from a snapshot. If the re-add is interrupted after the slots are overwritten, only the
    * superblock shows that the disk needs a full rebuild.
    */
   static void markForFullRebuild(CandidateDisk candidate) throws IOException {
@@ -439,8 +440,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Verifies that the incoming disk still fits the array. Assigns a new device number if another
-   * disk has taken the incoming disk's number in the meantime.
+   * Verifies that the disk that is being added still fits the array. The disk gets a new device
+   * number if its original number has since been taken by another disk.
    *
    * @param set the current set of members, which no other node may change during the call
    */
@@ -458,8 +459,8 @@ public final class NewMemberDiskInitializer {
   }
 
   /**
-   * Returns a device number that no member uses. The number of an absent member that may return is
-   * reused only if no other number is free.
+   * Returns a device number that no member uses. An absent member may still return, so its number
+   * is reused only as a last resort.
    */
   private static int freeNumber(MemberSet set) {
     Superblock any = set.superblock();

@@ -23,18 +23,18 @@ import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 
 /**
- * This node's preparations for an upcoming change of the array's members or size. Another node
- * makes the change. The prepared state has three parts: the incoming disks, the device numbers of
- * the members to remove, and the new end of the array. An incoming disk is open on this node but is
- * not a member yet.
+ * This node's preparations for a change that another node is about to make to the array's members
+ * or size. An instance holds the disks to be added, the device numbers of the members to be
+ * removed, and the new end of the array. A disk to be added (an incoming disk) is already open on
+ * this node but is not a member yet.
  *
  * <p>Threading: may be used from any thread.
  */
 public final class PendingMemberChange {
 
   /**
-   * The timeout for draining the in-flight writes that lie beyond the array's new end. This timeout
-   * is shorter than the other nodes' timeout for this node's response.
+   * How long a shrink waits for in-flight writes beyond the array's new end. The wait is short, so
+   * that this node responds before the other nodes stop waiting for it.
    */
   private static final long WRITE_DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
@@ -138,7 +138,9 @@ public final class PendingMemberChange {
     hold.close();
   }
 
-  /** Unblocks the writes beyond the array's proposed end. */
+  /**
+   * Resumes the writes that were blocked because they lie beyond the end of the shrinking array.
+   */
   public void release() {
     Optional<RangeLock.Hold> held;
     synchronized (this) {

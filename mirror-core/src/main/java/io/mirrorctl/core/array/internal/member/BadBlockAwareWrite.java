@@ -10,10 +10,10 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A write to a member that has a bad-block log. In the first step, the write skips the known bad
- * blocks and locates any new ones. In the second step, it tries to overwrite the known bad blocks.
- * The second step is skipped if the member has had a write error before. Sector numbers are
- * relative to the array.
+ * A write to a member that has a bad-block log. The write first covers the sectors that are not
+ * known to be bad, and locates any new bad blocks among them. The write then tries to overwrite the
+ * known bad blocks as well. The known bad blocks are left alone if the member has had a write error
+ * before. Sector numbers are relative to the array.
  */
 public final class BadBlockAwareWrite {
   /** The approximate number of parts into which a failed range is split for retrying. */

@@ -9,18 +9,18 @@ import java.util.concurrent.atomic.AtomicReference;
  * The in-memory bad-block log of one member. The log lists the sectors where an in-sync member has
  * no valid data. Reads of the listed sectors go to other members.
  *
- * <p>On an array that is not clustered, the log works as in Linux md. During a rebuild, the target
- * member logs the sectors that no other member could read. A write to logged sectors removes them
- * from the log. If a member cannot complete a write, the array fails the member.
+ * <p>On an array that is not clustered, the log works as in Linux md. A member that is being
+ * rebuilt logs the sectors that no other member could read. Writing to a bad sector removes it from
+ * the log. If a member cannot complete a write, the array fails the member.
  *
  * <p>On a clustered array, the log also lists the sectors that the member cannot write. The class
  * {@link io.mirrorctl.core.format.BadBlockLogLayout} describes which members have a log. On a
- * clustered array, the log changes only during a membership change, which pauses I/O on all nodes.
- * A write to logged sectors triggers a membership change. The membership change removes the written
- * sectors from the log before the write is acknowledged. However, once a node has seen a write
- * error on the member, it stops writing to the logged sectors, as Linux does. The node keeps
- * skipping the logged sectors until a repair has fixed them. A write succeeds when each of its
- * sectors has reached at least one in-sync member.
+ * clustered array, the log is updated only as part of a change of members, which pauses I/O on all
+ * nodes. Writing to a bad sector therefore triggers a change of members. The change removes the
+ * sector from the log before the write is acknowledged. However, once a node has seen a write error
+ * on the member, it stops writing to the member's bad sectors, as Linux does. The node keeps
+ * skipping the bad sectors until a repair has fixed them. A write succeeds when each of its sectors
+ * has reached at least one in-sync member.
  *
  * <p>Sector numbers are relative to the start of the member device, so they include data_offset.
  * Threading: any thread.
@@ -38,16 +38,16 @@ public final class BadBlocks {
   private volatile BadBlockLog onDisk;
 
   /**
-   * The newest version of the bad-block log that was small enough to store on disk. This version
-   * includes all sectors in {@link #log}.
+   * The newest version of the bad-block log that was small enough to store on disk. Every sector
+   * that {@link #log} lists as bad is also listed here.
    */
   private volatile BadBlockLog fitting;
 
-  /** The log that all nodes have used since the last membership change. */
+  /** The bad-block log that all nodes agreed on when the array's members last changed. */
   private volatile BadBlockLog agreed;
 
   /**
-   * The sectors that are valid again after a write or repair. Other nodes still consider these
+   * The bad sectors that a write or repair has made valid again. Other nodes still consider these
    * sectors bad.
    */
   private final AtomicReference<BadBlockLog> repaired = new AtomicReference<>(BadBlockLog.EMPTY);
@@ -105,9 +105,10 @@ public final class BadBlocks {
   }
 
   /**
-   * Resets the log when a membership change starts or restarts. The new log contains the bad
-   * sectors that all nodes have agreed on, except those that have been repaired. The repaired
-   * sectors stay in the log if removing them would create too many ranges.
+   * Resets the bad-block log when a change to the array's members starts or restarts. The new log
+   * contains the bad sectors that all nodes have agreed on, minus the sectors that have since been
+   * repaired. Removing repaired sectors can split ranges; if the result would not fit in the log,
+   * those sectors stay listed.
    *
    * @param own the member's superblock, which gives the log's capacity
    */
@@ -124,8 +125,8 @@ public final class BadBlocks {
   }
 
   /**
-   * Adds sectors to the bad-block log, even if no membership change is in progress. If the log has
-   * no space for the sectors, this method adds nothing and returns false.
+   * Adds sectors to the bad-block log, without requiring a change of the array's members to be in
+   * progress. If the log has no space for the sectors, this method adds nothing and returns false.
    */
   public synchronized boolean addIfFits(BadBlockLog bad, Superblock own) {
     BadBlockLog after =
@@ -145,8 +146,9 @@ public final class BadBlocks {
   }
 
   /**
-   * Returns the log to write to disk. A write can split a bad range in two by repairing its middle.
-   * If the log has no space for both halves of a split range, the result keeps the original range.
+   * Returns the log to write to disk. A successful write to the middle of a bad range splits that
+   * range in two. If the log has no room for the extra entry, the result still lists the whole
+   * range as bad.
    */
   public synchronized BadBlockLog toStore(Superblock own) {
     BadBlockLog now = log.get();
@@ -156,7 +158,11 @@ public final class BadBlocks {
     return fitting;
   }
 
-  /** Commits the log at the end of a membership change, and returns whether the log has changed. */
+  /**
+   * Accepts the current bad-block log as the version that all nodes agree on. Called at the end of
+   * a change to the set of members. Returns whether the log differs from the previously agreed
+   * version.
+   */
   public boolean commit() {
     BadBlockLog before = agreed;
     agreed = log.get();
@@ -164,14 +170,18 @@ public final class BadBlocks {
   }
 
   /**
-   * Records that sectors have been repaired, so that later membership changes remove the sectors
-   * from the log. No write may reach the repaired sectors until they are removed from the log.
+   * Records that sectors have been repaired, so that later membership changes remove them from the
+   * bad-block log. The caller must keep writes away from these sectors until they have been
+   * removed.
    */
   public void repaired(BadBlockLog good) {
     repaired.updateAndGet(current -> current.with(good));
   }
 
-  /** Stops treating the sectors as repaired, because writes may now reach them again and fail. */
+  /**
+   * Forgets that the sectors were repaired. Writes to the sectors are about to resume, and a failed
+   * write would make them bad again.
+   */
   public void forgetRepaired(BadBlockLog good) {
     repaired.updateAndGet(current -> current.without(good));
   }

@@ -91,8 +91,8 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
   }
 
   /**
-   * Rejects the disk if one of its partitions holds data that is missing from every other current
-   * member of the array.
+   * Rejects the disk if one of its partitions holds data that no other current member of the array
+   * has.
    */
   public void compareWith(List<CandidateDisk> all) throws IOException {
     if (ForeignPartitionDataDetector.isForeign(copy(), peerCopies(all))) {
@@ -118,8 +118,8 @@ public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superbl
   }
 
   /**
-   * Returns whether one of the disk's partitions holds data that is missing from every other
-   * current member. Data with a recognized signature also counts.
+   * Returns whether one of the disk's partitions holds data that no other up-to-date member has.
+   * All partitions are compared, including those whose contents have a known signature.
    */
   public boolean hasForeignPartition(List<CandidateDisk> all) throws IOException {
     return ForeignPartitionDataDetector.isAnyForeign(copy(), peerCopies(all));

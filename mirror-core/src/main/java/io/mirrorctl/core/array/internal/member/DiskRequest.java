@@ -22,14 +22,14 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * One request to a disk. The {@link #submit} method sends the request without waiting. The {@link
- * #execute} method sends the request and waits for it to end. The request joins a batch if the disk
- * can start the request without blocking. A request that cannot join a batch runs on a thread of
- * {@link Env#io}.
+ * #execute} method sends the request and waits for it to end. If the disk can start the request
+ * without blocking, the request is added to a batch. A request that cannot be batched runs on a
+ * thread of {@link Env#io}.
  *
- * <p>The caller sees the request end when it completes or is {@linkplain #abandon abandoned}.
- * Requests use a copy of the caller's buffer, because an abandoned request may still access its
- * buffer. If there is no memory for a copy, the request is <em>bound</em> to its caller and cannot
- * be abandoned.
+ * <p>For the caller, a request ends when the disk completes it or when the array {@linkplain
+ * #abandon abandons} it. Each request works on a copy of the caller's buffer, because the disk may
+ * still access the memory after the request is abandoned. If there is no memory to copy the buffer,
+ * the request cannot be abandoned; it is then said to be <em>bound</em> to its caller.
  */
 public abstract class DiskRequest extends HangDetector.TrackedRequest implements Runnable {
   private static final System.Logger LOG = System.getLogger(DiskRequest.class.getName());

@@ -19,9 +19,9 @@ import java.util.function.Function;
  * A watchdog that monitors an array's disks whenever they have requests in flight. The watchdog
  * reports each disk that does not respond in time, so that the array can fail the disk.
  *
- * <p>The watchdog measures time by counting timer ticks, and counts even a long delay between two
- * ticks as at most two ticks. A disk therefore does not time out merely because the process was
- * stopped or the machine was suspended.
+ * <p>The watchdog measures time by counting timer ticks. However late a tick arrives, it adds at
+ * most two tick intervals to the measured time. A disk therefore does not time out merely because
+ * the process was stopped or the machine was suspended.
  *
  * <p>Threading: any thread.
  */
@@ -57,7 +57,8 @@ public final class DiskWatchdog {
   private volatile boolean closing;
 
   /**
-   * The number of callers that have shortened the disk timeout and are still waiting for the array.
+   * The number of callers that currently require the shortened disk timeout because they are
+   * waiting for the array.
    */
   private final AtomicInteger urgentWaiters = new AtomicInteger();
 
@@ -126,8 +127,8 @@ public final class DiskWatchdog {
   }
 
   /**
-   * Returns the array's response when a disk server announces its shutdown. A closing array reports
-   * the disk as in use, because the array still needs the disk for the final writes.
+   * Returns whether the array still needs a disk whose server has announced a shutdown. While the
+   * array is closing, the answer is "in use", because its final writes must still reach the disk.
    */
   Vote shutdownAnnounced(MemberDevice device) {
     return closing ? Vote.IN_USE : whenStopping.apply(device);
@@ -145,8 +146,8 @@ public final class DiskWatchdog {
   }
 
   /**
-   * Shortens the disk timeout until {@link #restoreTimeout} is called. The shortened timeout is at
-   * most the time that a sleeping disk needs to wake up.
+   * Shortens the disk timeout until {@link #restoreTimeout} is called. The timeout is capped at the
+   * time that a sleeping disk needs to wake up.
    */
   public void shortenTimeout() {
     urgentWaiters.incrementAndGet();
@@ -229,8 +230,8 @@ public final class DiskWatchdog {
     private static final int LATENCY_FACTOR = 8;
 
     /**
-     * The shortest time after which a read counts as late. Brief latency spikes do not justify a
-     * second read.
+     * The minimum time that a read must take before it counts as late. A brief latency spike is not
+     * a reason to repeat the read on another member.
      */
     private static final long FLOOR_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 

@@ -23,8 +23,8 @@ import java.util.function.Predicate;
  * request may take up to {@link #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
  *
  * <p>The detector reads no clock; time advances only through {@link #advanceTime}. A pause of this
- * process therefore does not count towards a timeout. A timeout never expires early, because timing
- * starts at the first timer tick after an event such as a completion.
+ * process therefore does not count towards a timeout. After an event such as a completion, the
+ * timeout starts to run only at the next timer tick, so it never expires early.
  *
  * <p>Threading: any thread. The detector is lock-free, because it handles every disk request. Only
  * one thread at a time may advance the time.
@@ -32,7 +32,10 @@ import java.util.function.Predicate;
 final class HangDetector {
   static final int OVERTAKEN_TIMEOUT_FACTOR = 4;
 
-  /** The marker for a timer that will start at the next call to {@link #advanceTime}. */
+  /**
+   * The value of a timer that has not started yet. The timer starts at the next call to {@link
+   * #advanceTime}.
+   */
   private static final long NOT_YET = -1;
 
   private static final AtomicLong NUMBERS = new AtomicLong();

@@ -64,8 +64,8 @@ public final class Member {
   private volatile boolean writeErrorSeen;
 
   /**
-   * The location of the bitmap slots. This field is null until the member is allowed to create a
-   * temporary bad-block log.
+   * The location of the bitmap slots, which is needed to place a temporary bad-block log. This
+   * field is null until the member is allowed to create such a log.
    */
   private volatile @Nullable BitmapArea logBeside;
 
@@ -133,8 +133,8 @@ public final class Member {
 
   /**
    * Returns the sector that an interrupted rebuild had reached before the member was re-added.
-   * Below the returned sector, only dirty chunks need copying. The offset is not written to the
-   * superblock, because Linux md would skip the dirty chunks below a stored offset.
+   * Below the returned sector, only dirty chunks need copying. This position is not stored in the
+   * superblock, because Linux md would then skip the dirty chunks below it.
    */
   public long resumeOffset() {
     return resumeOffset;
@@ -169,8 +169,8 @@ public final class Member {
   }
 
   /**
-   * Returns the state of a member that another node has failed, with the cause if this node knows
-   * it.
+   * Returns the faulty state for this member after another node has marked it as failed. The state
+   * includes the cause of the failure if this node knows it.
    */
   public MemberState failedElsewhere() {
     return new MemberState.Faulty(
@@ -395,8 +395,8 @@ public final class Member {
   }
 
   /**
-   * Returns the subset of the given sectors that writes still reach although the bad-block log
-   * lists them. The returned sectors hold valid data if a write to them has just succeeded.
+   * Returns the given sectors that are listed as bad but are not skipped by writes. After a
+   * successful write, these sectors hold valid data again.
    */
   public BadBlockLog overwrittenAmong(BadBlockLog sectors) {
     return writeErrorSeen ? BadBlockLog.EMPTY : badAmong(sectors);
@@ -423,7 +423,7 @@ public final class Member {
 
   /**
    * Returns the bad sectors among the given array sectors, according to the on-disk log. The result
-   * is rounded to whole pieces, which are the units into which reads are split.
+   * is rounded to the fixed-size pieces into which reads are split.
    */
   public BadBlockLog badPieces(BadBlockLog sectors) {
     return badBlocks
@@ -459,8 +459,8 @@ public final class Member {
   }
 
   /**
-   * Logs array sectors as bad, as part of the membership change in progress. {@link #canLog} must
-   * be true for these sectors.
+   * Adds array sectors to this member's bad-block log, as part of the membership change in
+   * progress. The caller must have checked the sectors with {@link #canLog}.
    */
   public void log(BadBlockLog bad) {
     superblock = withLog().orElseThrow();
@@ -468,8 +468,8 @@ public final class Member {
   }
 
   /**
-   * Removes the temporary bad-block log if it is empty. The removal is part of the membership
-   * change in progress.
+   * Removes the temporary bad-block log if it is empty. The removal is recorded together with the
+   * change of members that is in progress.
    */
   public void dropUnusedLog(int slots) {
     if (badBlocks.isEmpty() && BadBlockLogLayout.isTemporary(superblock, slots)) {
@@ -483,9 +483,9 @@ public final class Member {
   }
 
   /**
-   * Returns whether the member has the kind of bad-block log that non-clustered arrays use. A
-   * non-clustered log lists the sectors whose data is missing from the member. Writing to a listed
-   * sector repairs that sector.
+   * Returns whether the member has the kind of bad-block log that non-clustered arrays use. In a
+   * non-clustered array, the log lists the sectors whose data is missing from the member. Writing
+   * to a listed sector repairs that sector.
    */
   public boolean logsMissingData() {
     return superblock.bblogSize() > 0 && !superblock.has(SuperblockFeature.CLUSTERED);
@@ -512,9 +512,9 @@ public final class Member {
   }
 
   /**
-   * Adds array sectors that no member can read to this member's bad-block log. The data of
-   * unreadable sectors cannot be copied to this member. The log is stored when the superblock is
-   * next written.
+   * Adds the given array sectors to this member's bad-block log, because no member can read them.
+   * Without a readable source, the sectors cannot be copied to this member. The log is stored when
+   * the superblock is next written.
    *
    * @return false if the log has no space for the sectors
    */
@@ -564,7 +564,7 @@ public final class Member {
 
   /**
    * Signals that a member could not be flushed. After a failed flush, the member's earlier writes
-   * may never become durable. The next flush may not report that those writes were lost.
+   * may never become durable. A later flush can succeed even though those writes were lost.
    */
   public static final class FailedFlush extends DeviceException {
     private static final long serialVersionUID = 1L;

@@ -35,14 +35,14 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A wrapper around a member's disk that lets the array stop waiting for the disk at any time. Each
- * call becomes a {@link DiskRequest}. When the disk is {@linkplain #abandon abandoned}, all callers
- * immediately receive an error, and their requests are abandoned as well. Abandoned writes may
- * still reach the disk at any later time, so the disk cannot be {@linkplain #reinstate reinstated}
- * until those writes have completed.
+ * call becomes a {@link DiskRequest}. When the array {@linkplain #abandon abandons} the disk, it
+ * stops waiting for all outstanding requests, and their callers immediately receive an error.
+ * Outstanding writes may still reach an abandoned disk at any later time. The disk therefore cannot
+ * be {@linkplain #reinstate put back into use} until all outstanding writes have completed.
  *
  * <p>Threading: any thread. A request that runs on a thread occupies that thread until the disk
- * responds. An abandoned disk receives no new requests. An abandoned disk therefore blocks at most
- * one thread for each request that was in flight.
+ * responds. An abandoned disk receives no new requests. A hung disk therefore ties up at most one
+ * thread for each request that was in flight when it was abandoned.
  */
 public final class MemberDevice extends DelegatingBlockDevice {
   /** The failure cause that is reported for a disk whose server is shutting down. */
@@ -388,7 +388,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
     leaveBehind();
   }
 
-  /** Makes this node ignore this disk's requests when the node waits for its I/O to drain. */
+  /** Excludes this disk's requests in flight from the I/O that the node waits to drain. */
   public void leaveBehind() {
     if (device instanceof LeasedDevice leased) {
       leased.leaveBehind();
@@ -551,8 +551,8 @@ public final class MemberDevice extends DelegatingBlockDevice {
   }
 
   /**
-   * Advances the timers of the requests in flight. The timers are paused while no request has
-   * reached the disk because all of them are waiting for the lease.
+   * Advances the timers of the requests in flight. If all requests are still waiting for the node's
+   * lease, the timers are paused, because the disk is not causing the delay.
    */
   void advanceTime(long nanos) {
     if (device instanceof LeasedDevice leased && !leased.hasRequestsInFlight()) {
@@ -599,7 +599,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
     return !(device instanceof LeasedDevice leased) || leased.hasLease();
   }
 
-  /** Restarts the timeout of a disk that remains in use despite being unresponsive. */
+  /** Restarts the I/O timeout for an unresponsive disk that the array continues to use. */
   void restartTimeout() {
     detector.restart();
   }

@@ -121,9 +121,10 @@ public final class ParallelMemberIo {
   }
 
   /**
-   * Submits the operation to all members and waits for it to complete. If the operation needs
-   * several steps on some members, the calling thread handles the first such member itself. Once
-   * started, the operation runs to completion on every member.
+   * Submits the operation to all members and waits for it to complete. On some members, the
+   * operation may take several sequential requests and so needs a thread. The calling thread serves
+   * one of those members, and the executor serves the rest. Once started, the operation runs to
+   * completion on every member.
    */
   public static List<Failure> run(List<MirrorLeg> legs, LegOperation operation, Executor io) {
     if (legs.isEmpty()) {
@@ -168,8 +169,8 @@ public final class ParallelMemberIo {
   }
 
   /**
-   * Submits the operation to each member on which it needs only one disk request. Returns the
-   * remaining members, on which the operation has not started.
+   * Submits the operation to every member that can perform it with a single disk request. Returns
+   * the other members, on which the operation has not been started.
    */
   private static List<MirrorLeg> submit(
       List<MirrorLeg> legs,

@@ -25,8 +25,8 @@ public record SectorSize(int bytes, Source source) {
     /** The size is stored in the {@link SuperblockExtension}, which Linux ignores. */
     EXTENSION,
     /**
-     * The sector size is stored in the superblock extension, but may be wrong. The size was
-     * inferred from ambiguous evidence of how the array was used earlier.
+     * The sector size is stored in the superblock extension, but may be wrong. The size is a guess,
+     * based on inconclusive signs of how the array was used before.
      */
     UNCERTAIN
   }
@@ -48,8 +48,8 @@ public record SectorSize(int bytes, Source source) {
 
   /**
    * Returns the superblock extension that records this size. The extension omits the size if md's
-   * {@code logical_block_size} field already holds it. A second copy of the size would become stale
-   * if an earlier release cleared md's field.
+   * {@code logical_block_size} field already holds it. If the size were stored twice, an earlier
+   * release could clear md's field and leave a stale value in the extension.
    */
   public SuperblockExtension extension(boolean expectsChecksums) {
     return new SuperblockExtension(
@@ -57,9 +57,8 @@ public record SectorSize(int bytes, Source source) {
   }
 
   /**
-   * Returns a warning if a member's sectors are larger than the recorded sector size. The warning
-   * is returned only if clients see the member's larger sector size, or may have seen it in the
-   * past.
+   * Returns a warning if a member's sectors are larger than the array's recorded sector size. There
+   * is no warning unless clients see the larger sectors now or may have seen them in the past.
    */
   public Optional<String> warning(String array, int memberBytes, boolean shared) {
     if (memberBytes <= bytes) {

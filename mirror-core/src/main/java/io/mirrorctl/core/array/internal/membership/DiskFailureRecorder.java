@@ -19,8 +19,8 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A journal that writes the disk failures observed by this node to the array's {@link
- * DiskFailureRecordStore}. Reports are queued until they are stored, so an unavailable store never
- * prevents a member from being failed.
+ * DiskFailureRecordStore}. Reports are queued until they can be stored, so the array can fail a
+ * member even when the store is unavailable.
  *
  * <p>Threading: any thread. Concurrent updates may store a report twice, which has no effect.
  */
@@ -68,8 +68,8 @@ public final class DiskFailureRecorder {
   /**
    * Queues a failure report for a member. The array's event count went from {@code before} to
    * {@code after} when the member was marked as failed. The event count on the member itself can be
-   * far lower than the array's. A takeover causes this difference: it advances the array's event
-   * count but skips members that are about to be failed.
+   * far lower than the array's. When a node takes over from a dead node, it advances the event
+   * count but does not update members that are about to be failed.
    */
   public void reportFailure(Member member, long before, long after) {
     long lastWritten = Math.min(before, member.superblock().events());

@@ -10,13 +10,13 @@ import java.util.function.UnaryOperator;
 
 /**
  * The protocol by which all nodes of an array agree to re-add a disk automatically. The agreement
- * is stored in the {@link DiskFailureRecord}. Each node that has automatic re-add enabled registers
- * in the failure record. Once a disk has been reachable for long enough, the node also records that
- * it is ready to re-add the disk.
+ * is stored in the {@link DiskFailureRecord}. Each node adds itself to that record if it has
+ * automatic re-add enabled. Once a disk has been reachable for long enough, the node also records
+ * that it is ready to re-add the disk.
  *
- * <p>A node that runs an earlier release never registers, so its presence suspends automatic
- * re-adds. Automatic re-adds must be suspended because earlier releases do not record an operator's
- * {@code fail} command.
+ * <p>A node that runs an earlier release never adds itself, so no disk is re-added automatically
+ * while it uses the array. Earlier releases do not record an operator's {@code fail} command, so an
+ * automatic re-add could bring back a disk that was failed on purpose.
  */
 public final class DiskReAddConsensus {
   private final ClusterPort cluster;
@@ -46,7 +46,10 @@ public final class DiskReAddConsensus {
     return enabledNodes.containsAll(otherNodes());
   }
 
-  /** Records whether this node is ready for a disk, and returns the updated entry. */
+  /**
+   * Records whether this node is ready to re-add a disk, and returns the disk's updated failure
+   * history.
+   */
   public DiskFailureHistory setReady(DiskFailureHistory seen, boolean ready) throws IOException {
     if (!cluster.isShared() || seen.readyNodes().contains(self()) == ready) {
       return seen;

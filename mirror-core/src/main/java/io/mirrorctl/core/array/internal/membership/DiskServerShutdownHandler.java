@@ -23,13 +23,12 @@ import java.util.function.Supplier;
  * A handler that takes a member out of the array when the member's disk server announces a
  * shutdown. See "Planned shutdown" in docs/protocols/fencing.md.
  *
- * <p>The server keeps serving during the membership change, so no request times out or is
- * abandoned. The handler marks a member as failed only under two conditions. First, another disk
- * with a complete copy of the data must be responding. Second, the array must be able to re-add the
- * member automatically later, using the bitmap. If the member cannot be marked as failed, the array
- * waits for the server to restart.
+ * <p>The server keeps serving while its disk is being taken out, so no request times out or is
+ * abandoned. The handler fails the member only if another disk with a complete copy of the data is
+ * responding. The array must also be able to re-add the member automatically later, using the
+ * bitmap. If the member cannot be marked as failed, the array waits for the server to restart.
  *
- * <p>Threading: any thread. One member is released at a time.
+ * <p>Threading: any thread. Members are taken out of the array one at a time.
  */
 public final class DiskServerShutdownHandler {
 
@@ -63,7 +62,10 @@ public final class DiskServerShutdownHandler {
     this.env = env;
   }
 
-  /** Returns whether the disk's server may exit, and starts to release the disk if possible. */
+  /**
+   * Returns this node's vote on whether the disk's server may exit. This method also starts to
+   * release the disk if possible.
+   */
   public Vote vote(MemberDevice device) {
     // Read the re-add status before the member set, so that a concurrent re-add appears in at least
     // one of the two.
@@ -158,9 +160,9 @@ public final class DiskServerShutdownHandler {
   }
 
   /**
-   * Returns the set with the member marked as faulty, if the array can still release the member.
-   * This method checks again whether the release is allowed, because the other copy of the data can
-   * fail during the change.
+   * Returns the set with the member marked as faulty, or the unchanged set if the array now needs
+   * that member. The need is checked again here, because the remaining copy of the data may have
+   * failed since the change began.
    */
   private MemberSet without(MemberSet set, Member member) {
     if (!isReleasable(set, member)) {

@@ -13,8 +13,9 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The component that records member failures in the superblocks. It makes one attempt at a time.
- * Writers wait in this class until the failures are recorded (decision 2).
+ * The component that records member failures in the superblocks. Only one attempt to update the
+ * superblocks runs at a time. Threads that write data wait here until the failures are recorded
+ * (decision 2 in docs/decisions.md).
  *
  * <p>Threading: the caller must hold the lock of {@link MemberSetManager}, except for {@link
  * #isUnsettled} and {@link #await}.
@@ -76,8 +77,8 @@ final class MemberFailureRecorder {
   }
 
   /**
-   * Notes that all nodes have applied a change of members. Some member failures may still be
-   * unrecorded afterwards.
+   * Records that all nodes have applied a change to the set of members. The argument says whether
+   * any failed members still have to be recorded in the superblocks.
    */
   void changeEnded(boolean isAnyLeft) {
     unsettled = isAnyLeft;

@@ -14,12 +14,12 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * A barrier that suspends member I/O, so that no I/O is in flight when the set of members changes
- * (docs/protocols/array.md, A change of members). Each request takes a permit, called a pass,
- * before it accesses the members.
+ * (docs/protocols/array.md, A change of members). Each request enters this gate before it accesses
+ * the members, and exits afterwards.
  *
- * <p>Between {@link #hold} and {@link #resume}, no request has a permit. A request that has a
- * permit may wait only for the members that it accesses. To wait for anything else, the request
- * must first return its permit.
+ * <p>Between {@link #hold} and {@link #resume}, no request is inside the gate. While a request is
+ * inside the gate, it may wait only for its own disk I/O. A request must exit the gate before it
+ * waits for anything other than its disks.
  *
  * <p>Threading: safe to call from any thread. Several callers may suspend I/O concurrently, each
  * for its own reason. I/O resumes when every caller that suspended it has called {@link #resume}.

@@ -84,8 +84,8 @@ public final class MemberSet {
   }
 
   /**
-   * Returns whether the given members, which have completed a write, include all members that
-   * receive writes.
+   * Returns whether a write has reached every member that needs it, given the members that have
+   * completed it.
    */
   public boolean isOnAll(Set<Member> done) {
     for (MirrorLeg leg : receiving) {

@@ -33,7 +33,7 @@ import java.util.function.BooleanSupplier;
  */
 public final class MemberSetCommitter {
 
-  /** The interface through which a change affects the rest of the array. */
+  /** The callbacks that update the rest of the array when the set of members changes. */
   public interface Durability {
     /** Returns the bitmap geometry for an array of the given size. */
     BitmapGeometry bitmap(long sectors);
@@ -42,10 +42,10 @@ public final class MemberSetCommitter {
     void prepare(long events) throws IOException;
 
     /**
-     * Writes the data that must be on the members before the event count advances in any
-     * superblock. Returns the members that could not be written.
+     * Writes whatever must reach the members before any superblock receives the new event count.
+     * Returns the members that could not be written.
      *
-     * @param incomplete the members that remain in use although they lack a write
+     * @param incomplete the members that remain in use although they have missed a write
      */
     List<ParallelMemberIo.Failure> introduce(
         MemberSet before, MemberSet next, Set<Member> incomplete);
@@ -54,8 +54,8 @@ public final class MemberSetCommitter {
     List<ParallelMemberIo.Failure> writeSuperblocks(MemberSet before, MemberSet next);
 
     /**
-     * Records the excluded members in the superblocks. Called after all nodes have adopted the new
-     * set of members.
+     * Records in the superblocks that the departing members are now out of the array. Called after
+     * all nodes have adopted the new set of members.
      */
     List<ParallelMemberIo.Failure> conclude(MemberSet set);
 
@@ -78,21 +78,24 @@ public final class MemberSetCommitter {
   private final ClusterPort cluster;
   private volatile Durability durability;
 
-  /** The highest event count that any superblock may have. Used by one change at a time. */
+  /**
+   * An upper bound on the event counts in the members' superblocks. Only one membership change at a
+   * time uses this field.
+   */
   private volatile long newestEvents;
 
   /** Whether a failed change of members may have been written to some of the disks. */
   private volatile boolean halfDone;
 
   /**
-   * The number of running urgent operations. An operation is urgent if all nodes have suspended
-   * their I/O and are waiting for it to access the members.
+   * The number of operations in progress that access the members while all nodes wait with their
+   * I/O suspended. These operations are called urgent.
    */
   private final AtomicInteger urgent = new AtomicInteger();
 
   /**
-   * The number of urgent operations in progress that read what other nodes have written. An urgent
-   * operation is one that accesses the members while all nodes have suspended I/O.
+   * The number of {@code reading} calls in progress. Each call reads from the members what other
+   * nodes have written, while I/O is suspended on all nodes.
    */
   private final AtomicInteger readings = new AtomicInteger();
 
@@ -111,8 +114,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Applies a change to the set of members. A change that fails halfway is rolled back, so that no
-   * superblock still records it.
+   * Applies a change to the set of members. If the change fails halfway, it is rolled back in all
+   * superblocks.
    */
   MemberSet make(MemberSetManager.Step step, BooleanSupplier isDone) throws IOException {
     try {
@@ -203,8 +206,8 @@ public final class MemberSetCommitter {
     }
 
     /**
-     * Verifies that each activated spare is still the same disk. A spare has no ownership record,
-     * so another array may have taken its disk.
+     * Verifies that each spare that is being activated is still the same disk. Spares have no
+     * ownership record to protect them, so another array may have claimed the disk in the meantime.
      */
     private void checkSpares(MemberSet before, MemberSet next) throws IOException {
       for (MirrorLeg leg :
@@ -338,8 +341,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Runs an operation on the members while I/O is suspended on all nodes. Members that do not
-   * respond in time are abandoned.
+   * Runs an operation on the members while I/O is suspended on all nodes. A member that does not
+   * respond in time is abandoned: its pending requests and all later requests fail immediately.
    */
   <T> T urgently(Urgent<T> work) throws IOException {
     urgent.incrementAndGet();
@@ -355,9 +358,9 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Runs an operation like {@link #urgently}, but abandons even the last in-sync member if that
-   * member does not respond. Abandoning the last member is acceptable because the other nodes can
-   * continue without this node.
+   * Runs an operation while I/O is suspended on all nodes, as {@link #urgently} does. Any member
+   * that does not respond is abandoned, even the last in-sync one. Losing the last member is
+   * acceptable here, because the other nodes can keep the array running without this node.
    */
   public <T> T reading(Urgent<T> work) throws IOException {
     readings.incrementAndGet();
@@ -403,7 +406,8 @@ public final class MemberSetCommitter {
 
   /**
    * Makes one attempt to commit the change, and returns whether the change is durable and active. A
-   * result of false means that a member has failed and is now marked for exclusion (condemned).
+   * result of false means that a member failed during the attempt and is now marked for exclusion
+   * from the array (condemned).
    */
   private boolean attempt(MemberSetManager.Step step) throws IOException {
     MemberSet before = members.current();

@@ -44,12 +44,12 @@ import java.util.function.Supplier;
  *
  * <p>A member that has failed is immediately <em>condemned</em>, which means that it receives no
  * more requests. After a member fails, no write is acknowledged until the superblocks record the
- * failure. {@link MemberFailureRecorder} requests the change of members that records a failure. The
- * last in-sync member is never condemned. {@link UnresponsiveDiskPolicy} decides how to handle
- * disks that are unresponsive but have not failed.
+ * failure. To get a failure recorded, {@link MemberFailureRecorder} requests a change of the member
+ * set. The last in-sync member keeps receiving requests even if it fails. {@link
+ * UnresponsiveDiskPolicy} decides how to handle disks that are unresponsive but have not failed.
  *
  * <p>Threading: safe to call from any thread. A caller that has entered the {@link
- * MemberIoQuiesceGate} must not call a method that waits.
+ * MemberIoQuiesceGate} must not call a blocking method until it has left that gate.
  */
 public final class MemberSetManager {
   /**
@@ -58,8 +58,8 @@ public final class MemberSetManager {
   record Proposal(MemberSet set, Losses losses) {}
 
   /**
-   * A change to the member set. Pending member failures are applied to the set before this change
-   * receives it.
+   * A change to the member set. The change receives a set in which the pending member failures have
+   * already been applied.
    */
   @FunctionalInterface
   public interface Step {
@@ -83,8 +83,8 @@ public final class MemberSetManager {
   private final ReentrantLock lock = new ReentrantLock();
 
   /**
-   * The members whose failure is not recorded yet. The manager's lock guards this field and also
-   * keeps the member set from changing.
+   * The members that have failed, but whose failure the superblocks do not record yet. Guarded by
+   * the manager's lock, which also prevents changes to the member set.
    */
   private final UnrecordedMemberFailures condemned = new UnrecordedMemberFailures();
 
@@ -105,7 +105,7 @@ public final class MemberSetManager {
   private final DiskReAddConsensus agreement;
 
   /**
-   * Creates the holder with its initial set.
+   * Creates the manager with its initial member set.
    *
    * @param fillsRoles whether spares take vacant roles
    */
@@ -217,9 +217,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Classifies a failure. For a local disk, the error code alone can suggest the wrong cause. An
-   * unplugged device reports the same error as a bad sector. A truncated file is reported as gone,
-   * but has actually lost data.
+   * Determines why a member failed. For a local disk, the error code alone can suggest the wrong
+   * cause. An unplugged device reports the same error as a bad sector. A truncated file returns the
+   * error for an unreachable disk, although it has actually lost data.
    */
   private static DiskFailureCause causeOf(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();
@@ -283,16 +283,17 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns whether a proposed member set would have to rely on the given member as its last usable
-   * in-sync member. Returns false if no member set is proposed. The caller must hold the lock.
+   * Returns whether the given member would be the only usable in-sync member after the change that
+   * is being committed. Returns false if no change is being committed. The caller must hold the
+   * lock.
    */
   boolean isProposedAsLast(Member member) {
     return !condemned.othersRemain(proposed, member);
   }
 
   /**
-   * Returns whether the superblocks of another set are being written. The caller must hold the
-   * lock.
+   * Returns whether a new member set is currently being written to the superblocks. The caller must
+   * hold the lock.
    */
   boolean isProposing() {
     return proposed != null;
@@ -307,8 +308,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns how many times members have lost acknowledged writes or have missed writes. The count
-   * increases before the member set changes.
+   * Returns how many times a member has lost acknowledged writes or missed a write. Each loss is
+   * counted before the resulting change to the member set takes effect.
    */
   public long losses() {
     return losses.get();
@@ -342,8 +343,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Waits until all repaired sectors have been removed from the bad-block logs on disk. If the
-   * power failed before the logs are updated, the write that repaired the sectors would be lost.
+   * Waits until all repaired sectors have been removed from the bad-block logs on disk. Until then,
+   * a power failure would leave the sectors listed as bad, and the data that was written to them
+   * would be lost.
    */
   public void recordRepairedSectors() throws IOException {
     if (current.hasRepairedSectors()) {
@@ -439,8 +441,9 @@ public final class MemberSetManager {
 
   /**
    * Resumes I/O after a change of members has completed on all nodes. Until the change completes,
-   * other nodes could still continue with a removed member. A write that skips the removed member
-   * must therefore be acknowledged only after the change has completed.
+   * other nodes could still decide to keep using a member that this node has removed. This node
+   * must therefore wait for the change to complete before it acknowledges a write that the removed
+   * member did not receive.
    */
   public void resume() {
     // Update the in-memory superblocks to match those written by the node that made the change.
@@ -458,8 +461,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Proposes the next member set. While the proposal is pending, its last in-sync member cannot be
-   * marked as failed.
+   * Computes the next member set and records it as proposed. Until the change is resolved, the last
+   * in-sync member of the proposed set cannot be marked as failed.
    */
   Proposal propose(Step step, long events) throws IOException {
     lock.lock();
@@ -510,8 +513,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Adopts a member set from another node, and returns the members of that set that have a pending
-   * failure on this node.
+   * Adopts a member set from another node. Returns the members that have failed on this node but
+   * still receive writes in the new set.
    */
   List<MirrorLeg> follow(MemberSet next) {
     List<MirrorLeg> spared;
@@ -529,17 +532,17 @@ public final class MemberSetManager {
   }
 
   /**
-   * Returns the device numbers of the members that have a pending failure and will not stay in
-   * sync.
+   * Returns the device numbers of the members that are about to lose their in-sync state because of
+   * a failure that is not recorded yet.
    */
   Set<Integer> condemnedNumbers() {
     return numbers(verdict -> !verdict.stays());
   }
 
   /**
-   * Returns the numbers of the members whose failure is confirmed but not recorded yet. The result
-   * includes only members that will not stay in sync. The result omits members that may still work
-   * on other nodes.
+   * Returns the numbers of the members whose failure is confirmed but not recorded yet. A member is
+   * omitted if it will remain in sync despite the failure. A member is also omitted if it may still
+   * work on other nodes.
    */
   public Set<Integer> confirmedNumbers() {
     return numbers(Verdict::isFinal);
@@ -590,7 +593,8 @@ public final class MemberSetManager {
   }
 
   /**
-   * Stops using the members that another node is failing. The other node records these failures.
+   * Stops using the members that another node is about to mark as faulty. Recording the failures is
+   * left to that node.
    */
   public void condemnNumbers(Set<Integer> numbers) {
     update(() -> {
@@ -612,9 +616,9 @@ public final class MemberSetManager {
   }
 
   /**
-   * Stops using a member, as {@link #condemn} does. The member may already have a pending failure
-   * that would have kept it in the array. In that case, this method replaces the pending failure
-   * and marks the member as faulty.
+   * Stops using a member, as {@link #condemn} does. The member may already have a milder failure
+   * waiting to be recorded, one that would leave it in the array. This method replaces any such
+   * earlier failure and marks the member as faulty.
    */
   boolean condemnAgain(ParallelMemberIo.Failure failure) {
     Member member = failure.leg().member();

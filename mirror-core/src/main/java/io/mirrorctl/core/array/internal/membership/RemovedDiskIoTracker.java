@@ -30,8 +30,8 @@ public final class RemovedDiskIoTracker {
   }
 
   /**
-   * Records that a disk is no longer a member, and closes it in the background, for a caller that
-   * cannot wait.
+   * Records that a disk is no longer a member, and closes it in the background so that the caller
+   * does not block.
    */
   public void releaseAsync(Member member, Executor io) {
     add(member);
@@ -46,8 +46,8 @@ public final class RemovedDiskIoTracker {
   }
 
   /**
-   * Returns a disk that may still be modified by requests in flight. The search covers the disks in
-   * the given set and the disks that have been removed.
+   * Returns a disk that may still be modified by requests in flight. This method checks both the
+   * disks in the given set and those that were removed from the array earlier.
    */
   public synchronized Optional<Member> withRequestsInFlight(MemberSet set) {
     return Stream.concat(set.legs().stream().map(MirrorLeg::member), members.stream())

@@ -105,7 +105,7 @@ public final class ResyncThreadCoordinator {
     }
   }
 
-  /** A suspension of passes, which ends when it is closed. */
+  /** A handle that keeps resync passes suspended until it is closed. */
   public interface Hold extends AutoCloseable {
     @Override
     void close();

@@ -30,7 +30,10 @@ public final class SpareAssigner {
     this.shared = shared;
   }
 
-  /** Requests a change that activates a spare, if there is a spare and a vacant role. */
+  /**
+   * Starts the activation of a spare in the background, if the array has a spare and is missing a
+   * member.
+   */
   void requestFilling() {
     if (isFilled()) {
       return;
@@ -44,7 +47,7 @@ public final class SpareAssigner {
     }
   }
 
-  /** Returns whether a spare may be about to take a role. */
+  /** Returns whether a spare may be about to replace a missing member. */
   public boolean areBeingFilled() {
     return attempts.get() > 0;
   }
@@ -72,9 +75,10 @@ public final class SpareAssigner {
   }
 
   /**
-   * Returns the given set with spares assigned to its vacant roles, as part of an unrelated change.
-   * In a clustered array, spares are activated only by a dedicated change. A node may refuse a
-   * spare that it cannot reach, and the refusal must not block an unrelated change.
+   * Returns the given set with spares assigned to its vacant roles. This method lets spares be
+   * activated while the members are being changed for another reason. A clustered array instead
+   * activates spares in a separate change. A node may refuse a spare that it cannot reach, which
+   * would make a combined change fail as a whole.
    */
   MemberSet filledIn(MemberSet set) {
     return areTaken && !shared ? set.withRolesFilled() : set;

@@ -16,10 +16,10 @@ import java.util.stream.Stream;
  * UnresponsiveDiskPolicy} has a longer timeout and handles all other cases, such as a server that
  * is connected but slow.
  *
- * <p>The policy is suspended while this node lacks a lease or another available copy of the data.
- * Each suspension is followed by a short grace period, during which no disk is failed. The grace
- * period matters after a network outage: the first disk to reconnect must not cause the other disks
- * to be failed.
+ * <p>The policy applies only while this node holds a lease and can reach another copy of the data.
+ * When this node regains its lease or its access to a copy, no disk is failed for a short grace
+ * period. Without a grace period, the first disk to reconnect after a network outage would cause
+ * all the others to be failed.
  *
  * <p>Threading: any thread.
  */
@@ -30,8 +30,8 @@ public final class UnreachableDiskHandler {
   private final Ticker ticker;
 
   /**
-   * The end of the grace period after this node was last isolated. No disk counts as overdue before
-   * this time.
+   * The end of the grace period that disks get to reconnect after this node was cut off. No disk is
+   * failed as unreachable before this time.
    */
   private volatile long graceEndNanos;
 

@@ -89,7 +89,7 @@ final class UnrecordedMemberFailures {
         (member, verdict) -> numbers.contains(member.devNumber()) ? verdict.confirmed() : verdict);
   }
 
-  /** Abandons the requests to the disks of the members that have failed for all nodes. */
+  /** Stops waiting for the requests to every member whose failure is confirmed for all nodes. */
   void abandonRequests() {
     verdicts.forEach((member, verdict) -> {
       if (verdict.isFinal() && verdict.next() instanceof MemberState.Faulty(var cause)) {
@@ -114,8 +114,8 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * Fails each member whose bad-block log has no room for its new bad sectors, unless it is the
-   * last usable in-sync member.
+   * Fails each member whose bad-block log is too full to record new bad sectors. The last usable
+   * in-sync member is never failed for this reason.
    */
   void evaluate(MemberSet set) {
     verdicts.replaceAll((member, verdict) ->
@@ -132,7 +132,10 @@ final class UnrecordedMemberFailures {
     recorded.verdicts().forEach(verdicts::remove);
   }
 
-  /** Removes the pending failures that another node's member set already reflects. */
+  /**
+   * Forgets the pending member failures that another node has already recorded in the given member
+   * set.
+   */
   void removeRecorded(MemberSet next) {
     verdicts.entrySet().removeIf(entry -> isRecorded(next, entry.getKey(), entry.getValue()));
     boolean noneLeft = next.inSync().stream().allMatch(leg -> isOut(leg.member()));
@@ -171,7 +174,7 @@ final class UnrecordedMemberFailures {
       /** No other node has checked the member yet. */
       UNKNOWN,
       /**
-       * No other node has checked the member yet, and its only fault is that it did not respond.
+       * The member's only fault is that it did not respond, and no other node has checked it yet.
        */
       SILENT
     }
@@ -181,8 +184,8 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Returns a member's state after a failure. A member stays in the array if its only failure was
-     * the loss of unflushed writes.
+     * Returns a member's state after a failure. If the member has only lost unflushed writes, it
+     * stays in the array and is rebuilt.
      */
     static MemberState stateAfter(ParallelMemberIo.Failure failure) {
       if (!failure.isCacheLoss()) {
@@ -240,8 +243,8 @@ final class UnrecordedMemberFailures {
   }
 
   /**
-   * The member failures that are recorded together in one change of the member set. Each failure is
-   * mapped to its consequence for the member.
+   * The member failures that are recorded together in one change of the member set. For each
+   * affected member, the map says what happens to it, such as being marked as faulty.
    */
   record Losses(ImmutableMap<Member, Verdict> verdicts) {
 
@@ -259,7 +262,7 @@ final class UnrecordedMemberFailures {
               .collect(toImmutableList()));
     }
 
-    /** Returns the members that have lost acknowledged writes and remain in use. */
+    /** Returns the members that stay in use even though they have lost acknowledged writes. */
     ImmutableSet<Member> incomplete() {
       return verdicts.entrySet().stream()
           .filter(entry -> entry.getValue().isIncomplete())
@@ -268,9 +271,9 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Adds the bad sectors to the members' bad-block logs. A sector is not logged if it is bad on
-     * all members of the next set. A client that writes to an unlogged bad sector runs into the
-     * fault and receives the error.
+     * Adds the bad sectors to the members' bad-block logs. A sector is not logged if no member of
+     * the new member set has a good copy of it. A client that writes to such a sector receives the
+     * disk's error instead.
      */
     void logBadBlocks(MemberSet next) {
       for (MirrorLeg leg : next.legs()) {
@@ -289,8 +292,8 @@ final class UnrecordedMemberFailures {
     }
 
     /**
-     * Acknowledges that these members have lost writes. Call this method only after all reads that
-     * were directed to these members earlier have completed.
+     * Acknowledges that these members have lost writes. The caller must first wait for all reads in
+     * flight on these members.
      */
     void acknowledge() {
       verdicts.forEach((member, verdict) -> verdict.acknowledgeLoss(member));

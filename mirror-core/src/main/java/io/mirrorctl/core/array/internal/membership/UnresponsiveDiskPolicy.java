@@ -21,9 +21,9 @@ import java.util.concurrent.TimeUnit;
  * The policy for members whose disks are unresponsive or are known to be gone.
  *
  * <p>If a disk has not responded for a long time, all nodes mark it as failed, including nodes that
- * can still reach it. An unresponsive disk must be excluded everywhere because the requests in
- * flight could modify it at any later time. For a remote disk, this node asks the other nodes
- * first, because it is more likely that only this node has lost its connection.
+ * can still reach it. All nodes must stop using an unresponsive disk, because its outstanding
+ * requests could still modify it at any time. Before failing a remote disk, this node consults the
+ * other nodes, because the likelier cause is a broken connection on this node alone.
  *
  * <p>Threading: safe to call from any thread, but calls to {@link #poll} must not overlap.
  */
@@ -132,8 +132,9 @@ public final class UnresponsiveDiskPolicy {
   }
 
   /**
-   * Returns whether all other in-sync members are known to be gone, which makes this member the
-   * last one. If the last in-sync member failed, no other member could record the failure.
+   * Returns whether this member is the last usable one, because all other in-sync members are known
+   * to be gone. The last in-sync member cannot be marked as failed, because no disk would be left
+   * on which to record the failure.
    */
   private boolean areAllOthersGone(MirrorLeg leg) {
     Member member = leg.member();
@@ -152,12 +153,13 @@ public final class UnresponsiveDiskPolicy {
   }
 
   /**
-   * Fails members that are known to be gone, even while no client uses the array. A member is
-   * failed only while another in-sync member is healthy, because the healthy member has to record
-   * the failure. An idle array keeps all its members if all its disk servers go down together.
+   * Fails members whose disks are known to be unreachable, even while no client uses the array. A
+   * member is failed only while another in-sync member is healthy, because the healthy member has
+   * to record the failure. If all disk servers of an idle array go down together, no member is
+   * failed.
    *
-   * <p>This method does not read from a disconnected disk. A read from a disconnected disk would
-   * fail that disk much later, when the other members may be offline too.
+   * <p>This method does not read from a disconnected disk. The read would end with an error only
+   * much later, and would fail the member at a time when the others may be offline too.
    */
   public void poll() {
     Map<Member, Long> before = disconnectedSince;

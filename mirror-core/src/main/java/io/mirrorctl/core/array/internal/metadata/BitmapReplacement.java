@@ -79,8 +79,9 @@ public final class BitmapReplacement {
   }
 
   /**
-   * Returns whether the new bitmap displaces the bad-block log. Linux keeps no bad-block log on
-   * clustered arrays.
+   * Returns whether the member loses its bad-block log when the new bitmap is written. The log is
+   * lost if the bitmap overlaps it. The log is also dropped for a clustered bitmap, because Linux
+   * keeps no bad-block log on clustered arrays.
    */
   private boolean isOverLog(Superblock own) {
     long log = own.superOffset() + own.bblogOffset();

@@ -138,17 +138,17 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Makes this node responsible for all slots of the bitmap. The slots other than this node's own
-   * are empty.
+   * Makes this node maintain all slots of the bitmap, not just its own. The other slots have no
+   * bits set.
    */
   public void ownAllSlots() {
     ownsAll = true;
   }
 
   /**
-   * Clears the other nodes' slots on members that are being rebuilt, if this node is responsible
-   * for those slots. The slot contents that a member had before it joined the array are
-   * meaningless.
+   * Clears the other nodes' bitmap slots on members that are being rebuilt. Does nothing unless
+   * this node is responsible for those slots. Whatever a disk had in its bitmap slots before it
+   * joined the array is meaningless.
    */
   public void writeVacantSlots(BitmapHeader own) throws IOException {
     if (inMemory || !ownsAll || own.slots() == 1) {
@@ -185,9 +185,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Clears the unused bitmap slots on a member that is not in sync. The trace ({@code
-   * RollbackDetectionCounter}) of each cleared slot is copied from the in-sync members. Without
-   * these counters, the member would be mistaken for a restored snapshot after its next failure.
+   * Clears the unused bitmap slots on a member that is not in sync. Each cleared slot receives the
+   * {@code RollbackDetectionCounter} (trace) that the in-sync members have for it. Without these
+   * counters, the member would be mistaken for a restored snapshot after its next failure.
    *
    * @param inUse the slots of other nodes
    */
@@ -203,10 +203,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Reads the traces (counters that detect a rollback) from the in-sync members, and returns the
-   * highest one for each bitmap slot. Read errors are ignored, because an error on an in-sync
-   * member must not cause the new member to fail. At worst, a trace that could not be read causes a
-   * full rebuild later.
+   * Returns the highest trace (rollback detection counter) that the in-sync members store for each
+   * bitmap slot. Read errors are ignored, because an error on an in-sync member must not cause the
+   * new member to fail. If a counter cannot be read, the worst result is a full rebuild later.
    */
   private RollbackDetectionCounter[] inSyncTraces(int slots) {
     var traces = new RollbackDetectionCounter[slots];
@@ -250,9 +249,10 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Copies another node's slot from an in-sync member to a new member. The slot's owner normally
-   * rewrites the slot when it learns of the new member. However, a node that is about to leave with
-   * bits set does not rewrite its slot. The copy preserves the bits of such a node.
+   * Copies another node's bitmap slot from an in-sync member to a new member. Normally, each node
+   * writes its own slot to the new member. However, a node that is about to leave does not write
+   * its slot, even if the slot has dirty bits. Without this copy, the new member would lack the
+   * dirty bits of a departing node.
    */
   private void copySlot(int number, BitmapArea area, Member to) throws IOException {
     IOException failure =
@@ -302,9 +302,9 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Merges the bits of a slot on one disk into the bitmap. If the slot was written for a different
-   * array size, its bits are used for the chunks that it covers. Chunks beyond the end of the
-   * stored slot are marked as needing a resync.
+   * Merges the bits of one slot, as stored on one disk, into the in-memory bitmap. A slot that was
+   * written for a different array size is still used for the chunks that it covers. Chunks beyond
+   * the end of the stored slot are marked as needing a resync.
    */
   public static void loadSlot(
       CandidateDisk candidate, int slot, WriteIntentBitmap bitmap, boolean tracked)
@@ -331,8 +331,8 @@ public final class BitmapSlotStorage implements BitmapStorage {
   }
 
   /**
-   * Raises events_cleared in this node's slot to the highest value of any slot. Copying the highest
-   * value keeps it from being lost when another node's slot is cleared.
+   * Raises events_cleared in this node's slot to the highest value of any slot. Without this copy,
+   * the highest value could be lost when another node's slot is cleared.
    */
   public void keepEventsCleared(WriteIntentBitmap bitmap) throws IOException {
     long cleared = eventsClearedByOthers();

@@ -28,41 +28,44 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The registry of the disks that an array expects to find behind its member devices. After a lost
- * connection, the responding device must {@linkplain MemberVerifier prove} that it is the expected
- * disk. The array treats a disk as offline if this proof fails. Local disks have no connection to
- * lose, so they are {@linkplain #check checked} periodically. A local disk can change if its file
- * is overwritten with another file, or if its volume is given different storage.
+ * A monitor that checks that each member device of an array still refers to the expected disk.
+ * After a reconnection, the disk that responds must pass an {@linkplain MemberVerifier identity
+ * check}. The array treats a disk as offline if the disk fails its identity check. Local disks
+ * never reconnect, so they are {@linkplain #check checked} periodically instead. A local disk can
+ * change its identity if its file is overwritten with another file, or if its volume is mapped to
+ * different storage.
  *
  * <p>Threading: safe to call from any thread. No lock is held while a disk is read.
  */
 public final class DiskIdentityMonitor {
   private static final System.Logger LOG = System.getLogger(DiskIdentityMonitor.class.getName());
 
-  /** The minimum interval between brief checks of a local disk. */
+  /**
+   * The minimum interval between two identity checks of a local disk at the {@code BRIEF} level.
+   */
   private static final long CHECK_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * How long a disk may lack the writes of other nodes. This grace period is long enough for a node
-   * that has lost access to a disk to stop using the array.
+   * How long this node tolerates a disk on which the writes of other nodes do not appear. The delay
+   * gives a node that has lost access to the disk enough time to stop using the array.
    */
   private static final long LAG_GRACE_NANOS = TimeUnit.SECONDS.toNanos(60);
 
   /** How thoroughly a disk is checked. */
   public enum CheckLevel {
     /**
-     * Checks that the disk has this node's writes, unless the disk was checked within the last
-     * second.
+     * Checks that the disk contains the writes that this node has made. The check is skipped if the
+     * disk was checked within the last second.
      */
     BRIEF,
     /**
-     * Checks that the disk contains the writes of other nodes as well as this node's writes.
-     * Missing writes of other nodes are reported only after a grace period.
+     * Checks that the disk contains the writes of other nodes as well as this node's writes. If the
+     * disk lacks another node's writes, the check reports this only after a grace period.
      */
     PATIENT,
     /**
-     * Also checks that the disk contains the writes of other nodes. The extra check detects a disk
-     * that is only a copy of the member.
+     * Checks that the disk contains the writes of other nodes as well as this node's writes. If the
+     * writes of other nodes are missing, the disk is only a copy of the member.
      */
     CLOSE
   }
@@ -90,7 +93,7 @@ public final class DiskIdentityMonitor {
   }
 
   /**
-   * Records which disk the device is expected to lead to. The disk does not need to have a
+   * Records the UUID of the disk that this device should refer to. The disk does not need to have a
    * superblock yet. If the connection is lost before the superblock is written, the operation on
    * the disk fails.
    *
@@ -146,8 +149,9 @@ public final class DiskIdentityMonitor {
   }
 
   /**
-   * Performs a brief {@link #check(MirrorLeg, CheckLevel)} before a metadata write, which may be
-   * the first write after an idle period.
+   * Briefly checks the disk's identity before a metadata write; see {@link #check(MirrorLeg,
+   * CheckLevel)}. The check is needed because the metadata write may be the first write after an
+   * idle period.
    */
   public void check(MirrorLeg leg) throws DeviceException {
     check(leg, CheckLevel.BRIEF);
@@ -198,7 +202,10 @@ public final class DiskIdentityMonitor {
         .toList();
   }
 
-  /** A different disk at a member's address, with the ticker time at which it was first seen. */
+  /**
+   * A record of an unexpected disk that was found at a member's address, and of the ticker time
+   * when it was first seen.
+   */
   private record Found(String disk, String contents, long since) {}
 
   private final class Expected implements VolatileCacheDevice.Admission {
@@ -209,9 +216,9 @@ public final class DiskIdentityMonitor {
     private volatile long lookedAt = ticker.read();
 
     /**
-     * The time at which the disk was first seen to lag. A disk lags if it has all of this node's
-     * writes but lacks writes from other nodes. The value is null while the disk has the other
-     * nodes' writes.
+     * The time at which the disk was first found to be lagging. A lagging disk shows all writes
+     * from this node, but not all writes from other nodes. The value is null if the disk is not
+     * lagging.
      */
     private volatile @Nullable Long laggingSince;
 

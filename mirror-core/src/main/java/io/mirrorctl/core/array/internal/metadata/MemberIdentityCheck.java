@@ -16,7 +16,10 @@ import java.io.IOException;
 public final class MemberIdentityCheck {
   private MemberIdentityCheck() {}
 
-  /** Returns whether both superblocks belong to the same disk, in any state. */
+  /**
+   * Returns whether both superblocks belong to the same disk, even if they were written at
+   * different times.
+   */
   static boolean isSameDisk(Superblock one, Superblock other) {
     return one.setUuid().equals(other.setUuid()) && one.deviceUuid().equals(other.deviceUuid());
   }

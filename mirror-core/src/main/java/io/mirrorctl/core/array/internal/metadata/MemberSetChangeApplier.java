@@ -130,8 +130,8 @@ public final class MemberSetChangeApplier implements MemberSetCommitter.Durabili
   }
 
   /**
-   * Writes the new bitmap if a change of the bitmap kind is pending. The bitmap kind changes during
-   * the last change of members before the array stops.
+   * Writes the new bitmap if a switch to another kind of bitmap is pending. The switch happens
+   * while the array is stopping, as part of its final superblock update.
    */
   private List<ParallelMemberIo.Failure> changeBitmap(MemberSet next) {
     Optional<BitmapReplacement> change = superblocks.bitmapChange();

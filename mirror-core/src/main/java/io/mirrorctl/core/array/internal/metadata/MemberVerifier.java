@@ -164,8 +164,8 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns the number of a bitmap slot whose trace (the counter that detects a rollback) is too
-   * old on this disk. A trace is too old if it is lower than the value that all members should
+   * Returns the number of a bitmap slot in which this disk has an outdated rollback detection
+   * counter (trace). A counter is outdated if it is lower than the value that all members should
    * have.
    */
   private Optional<Integer> lackingSlot(
@@ -215,9 +215,9 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns, for each bitmap slot, the trace (the counter that detects a rollback) that all members
-   * should have reached. The value is 0 for a slot that has no trace. The traces are read from a
-   * member that responds immediately.
+   * Returns, for each bitmap slot, the lowest value of the rollback detection counter (trace) that
+   * an up-to-date member can have. The value is 0 for a slot that has no counter. The counters are
+   * read from another member that is currently responsive.
    */
   private long[] onAll(Member judged, BitmapGeometry geometry) {
     long[] least = new long[bitmap.header().slots()];

@@ -41,8 +41,8 @@ public final class SuperblockWriter {
    */
   public interface ResizeListener {
     /**
-     * Called before superblocks with a different array size are written. Returns the members that
-     * failed.
+     * Called during a resize, before the new array size is written to the superblocks. Returns the
+     * members that failed.
      */
     List<ParallelMemberIo.Failure> resizing(MemberSet next);
 
@@ -87,8 +87,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Sets the checksum area. All superblocks that are written from now on derive {@link
-   * Superblock#keepsChecksums} from this area.
+   * Sets the checksum area. In every superblock that is written from now on, the checksum area
+   * determines the value of {@link Superblock#keepsChecksums}.
    */
   public void keepsChecksums(Optional<ChecksumArea> area) {
     checksums = area;
@@ -118,10 +118,10 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Sets whether checksums are pending, which means enabled but possibly not maintained at the
-   * moment. While checksums are pending, the superblocks record {@link
-   * SuperblockExtension#expectsChecksums} even without a checksum area, so that a crash cannot
-   * disable checksums silently.
+   * Sets whether checksums are pending: they are enabled, but may not be kept up to date at the
+   * moment. While checksums are pending, the superblocks keep the {@link
+   * SuperblockExtension#expectsChecksums} flag even if there is no checksum area. Without the flag,
+   * a crash could silently disable checksums.
    */
   public void checksumsPending(boolean pending) {
     checksumsPending = pending;
@@ -134,9 +134,10 @@ public final class SuperblockWriter {
   /**
    * Returns the creation time to write, without the microseconds that earlier releases stored.
    *
-   * <p>The mdadm tool refuses to assemble disks whose creation times differ. To keep the creation
-   * times equal, this method retains the microseconds as long as a member is missing or faulty.
-   * Once the microseconds are gone from one member, they are removed from all other members too.
+   * <p>The mdadm tool refuses to assemble disks whose creation times differ. While a member is
+   * missing or faulty and cannot be updated, the other members therefore keep their microseconds.
+   * However, if one member has already lost its microseconds, they are removed from all the others
+   * too.
    */
   private static long ctime(Superblock own, MemberSet set) {
     long seconds = own.ctimeSeconds();
@@ -155,9 +156,9 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Brings the event count of each lagging member up to date if the member is about to be rebuilt.
-   * The next {@link #write} lists the lagging members as active. An active member with a low event
-   * count would look stale.
+   * Updates the event count of the members that are about to be rebuilt, if their count is behind.
+   * The update is needed because the next {@link #write} lists these members as active. An active
+   * member with a low event count would look stale.
    */
   public List<ParallelMemberIo.Failure> catchUp(MemberSet set) {
     Superblock newest = newest(set);
@@ -171,10 +172,10 @@ public final class SuperblockWriter {
    * fail, this method skips the spares and the rebuilding members. A higher event count on a spare
    * or a rebuilding member would make the in-sync members look stale.
    *
-   * <p>In-sync members with a lagging event count are written first. The write order keeps every
-   * member within one event of the others, even if this node dies between two writes. A member that
-   * lags by two events would look stale. If several members lag, they are first brought up to the
-   * event count of the up-to-date members.
+   * <p>Among the in-sync members, those whose event count is behind are written first. With this
+   * order, the members' event counts never differ by more than one, even if this node dies between
+   * two writes. A member whose event count is two behind would be treated as stale. If several
+   * members are behind, this method first raises their event counts to match the other members.
    *
    * @param before the member set that the superblocks record now
    * @param concludes whether a call to {@link #conclude} follows. If true, the superblocks of the
@@ -205,8 +206,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Updates the superblocks of lagging members to the member set that the other members already
-   * record.
+   * Brings the superblocks of lagging members up to date, by writing the member set that the other
+   * members already have.
    */
   private List<ParallelMemberIo.Failure> repeat(
       MemberSet told, List<MirrorLeg> behind, long events, boolean concludes) {
@@ -240,9 +241,9 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the interim superblock for a member that is to be rebuilt. The member keeps the interim
-   * superblock until the other members' superblocks list the member as active. The interim
-   * superblock states that the member holds no data.
+   * Returns the interim superblock for a member that is to be rebuilt. The interim superblock stays
+   * on the disk until the other members record that disk as active. The interim superblock states
+   * that the member holds no data.
    */
   private static Superblock caughtUp(MirrorLeg leg, Superblock newest) {
     Superblock.Builder next =
@@ -258,8 +259,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Records in the superblocks that the leaving members are excluded. This method is called once
-   * all nodes have adopted the new member set.
+   * Completes the removal of members by marking them as faulty in the superblocks. This method is
+   * called once all nodes have adopted the new member set.
    */
   List<ParallelMemberIo.Failure> conclude(MemberSet set) {
     List<MirrorLeg> pending =
@@ -269,9 +270,9 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns a superblock that marks newly failed members as leaving. A member that is marked as
-   * leaving keeps its role for now. A failed member is not marked as leaving if another member
-   * takes over its role.
+   * Returns a superblock that flags newly failed members as leaving, rather than as faulty. A
+   * member that is flagged as leaving keeps its role for now. If another member takes over the role
+   * of a failed member, the failed one is listed as faulty immediately.
    */
   private static Superblock leaving(Superblock own, Superblock next) {
     int[] roles = next.devRoles().toArray();
@@ -306,8 +307,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Rewrites the bad-block log at its current location, because the other nodes locate the log
-   * through their in-memory copies of the superblock.
+   * Rewrites the bad-block log in place. The log must not move, because the other nodes take its
+   * location from their in-memory copies of the superblock.
    */
   private static void rewriteBadBlocks(Member member) throws IOException {
     Superblock own = member.superblock();
@@ -399,8 +400,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the number of sectors that the data and the checksums occupy on a member. The checksums
-   * are not counted on a spare that has no space for them.
+   * Returns the number of sectors that the data and the checksums occupy on a member. For a spare
+   * that is too small to hold the checksums, only the data is counted.
    */
   private long usedSectors(Member member, MemberSet set) {
     long room =
@@ -442,9 +443,10 @@ public final class SuperblockWriter {
 
   /**
    * Ensures that the device numbers of removed spares stay marked as faulty. A removed spare's own
-   * superblock still says that the disk is a spare. Without the faulty mark, the removed spare
-   * would rejoin whenever its disk is available. A removed active member needs no faulty mark,
-   * because the superblocks already show that the array continued without it.
+   * superblock still says that the disk is a spare. If it were not marked as faulty, a removed
+   * spare would rejoin the array whenever its disk is available. An active member need not be
+   * marked as faulty when it is removed, because the superblocks already show that the array
+   * continued without it.
    */
   private static void excludeRemovedSpares(MemberSet before, int[] roles) {
     Superblock any = before.superblock();
@@ -462,8 +464,8 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns whether a superblock only announces an incoming disk to other nodes. An announcement
-   * superblock lists no member, not even its own disk.
+   * Returns whether a superblock serves only to let other nodes find a disk that is being added. A
+   * superblock of this kind (an announcement) lists no members, not even its own disk.
    */
   public static boolean isAnnouncement(Superblock superblock) {
     return superblock.events() == 0 && superblock.devRoles().isEmpty();

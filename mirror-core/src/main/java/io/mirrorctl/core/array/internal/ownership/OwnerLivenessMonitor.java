@@ -16,9 +16,10 @@ import java.util.function.LongSupplier;
 /**
  * A monitor that determines whether another owner is still renewing its ownership record (claim) or
  * has abandoned it. A claim is live if its on-disk block has changed since the monitor first read
- * it. A claim is silent if the owner has left it unchanged for more than three renewal intervals. A
- * long gap between two polls counts as only one renewal interval. The gap is capped because a stall
- * of this host or the disk may have kept the owner from writing too.
+ * it. A claim is silent if the owner has left it unchanged for more than three renewal intervals.
+ * However long the monitor is delayed between two polls, it counts at most one renewal interval as
+ * having passed. A stall of this host or of the disk may have delayed the owner's renewals as well
+ * as the polls.
  *
  * <p>Threading: thread-safe.
  */
@@ -27,7 +28,10 @@ final class OwnerLivenessMonitor {
 
   static final Duration POLL_INTERVAL = Duration.ofMillis(250);
 
-  /** The renewal interval assumed for a block that cannot be decoded. */
+  /**
+   * The interval at which an owner is assumed to renew its ownership record, if that record cannot
+   * be decoded.
+   */
   private static final int UNKNOWN_INTERVAL_MILLIS = 10_000;
 
   private final UUID array;
@@ -49,7 +53,10 @@ final class OwnerLivenessMonitor {
   enum ClaimState {
     /** No owner from another ensemble holds the claim. */
     NOTHING,
-    /** An owner from another ensemble holds the claim and may be alive. */
+    /**
+     * The ownership record (claim) belongs to a node that uses another ZooKeeper ensemble, and it
+     * is not known whether that node is alive.
+     */
     UNKNOWN,
     /**
      * The ownership record (claim) belongs to a node that uses another ZooKeeper ensemble, and that
@@ -57,8 +64,8 @@ final class OwnerLivenessMonitor {
      */
     LIVING,
     /**
-     * An owner from another ensemble holds the claim, but stopped renewing it so long ago that the
-     * owner must be dead.
+     * The ownership record names an owner from another ZooKeeper ensemble, and has gone unrenewed
+     * for so long that this owner must be dead.
      */
     SILENT
   }
@@ -79,7 +86,8 @@ final class OwnerLivenessMonitor {
   }
 
   /**
-   * Evaluates the claim blocks of a member and returns the state of each slot.
+   * Examines a member's ownership records (claims), and returns for each slot whether another owner
+   * may be alive.
    *
    * @param asked the value of {@link #now} when the read of the blocks began; the blocks may not
    *     reflect later changes
@@ -114,8 +122,8 @@ final class OwnerLivenessMonitor {
   }
 
   /**
-   * Returns whether the ownership record names a foreign owner, with which this node must not share
-   * the array.
+   * Returns whether the ownership record names an owner that must not use the array at the same
+   * time as this node.
    */
   boolean isForeign(OwnershipClaimReadResult read) {
     return switch (read) {
@@ -127,7 +135,8 @@ final class OwnerLivenessMonitor {
   }
 
   /**
-   * Returns whether the claim block belongs to an owner that may share the array with this node.
+   * Returns whether the ownership record is held by an owner that is allowed to share the array
+   * with this node.
    */
   boolean isHeldByOwn(OwnershipClaimReadResult read) {
     return read instanceof OwnershipClaimReadResult.Valid(OwnershipRecord block)
@@ -169,7 +178,7 @@ final class OwnerLivenessMonitor {
     }
   }
 
-  /** Returns the block if it can be decoded. */
+  /** Returns the ownership record that was read, or empty if it could not be decoded. */
   static Optional<OwnershipRecord> block(OwnershipClaimReadResult read) {
     return read instanceof OwnershipClaimReadResult.Valid(OwnershipRecord block)
         ? Optional.of(block)

@@ -35,8 +35,9 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The manager of the ownership records (claims) on the members. The claims show which nodes use the
- * array. The claims are a warning to nodes outside the cluster (docs/reference/formats.md, decision
- * 8). An outside node either belongs to another ZooKeeper ensemble or uses the array exclusively.
+ * array. Their purpose is to warn nodes outside the cluster that the array is in use
+ * (docs/reference/formats.md, decision 8). A node is outside the cluster if it uses another
+ * ZooKeeper ensemble or opens the array for exclusive use.
  *
  * <p>A member stays in the array even if its claim cannot be written, because claims guard against
  * operator mistakes rather than failing disks.
@@ -44,10 +45,10 @@ import org.jspecify.annotations.Nullable;
  * <p>The protection has limits. If two nodes both check for claims before either writes its own,
  * the conflict goes undetected until the next renewal. When a node takes the array from an inactive
  * owner, the old owner may still have writes in flight. The old owner can also keep writing until
- * it next checks the claims. If no other node is using the array, claims cannot reveal that a node
- * has started from copies of the disks. A member has no claims if its sectors are larger than 4096
- * bytes or if it has no space for the record. Spares carry no claims, because a hung spare must not
- * delay a takeover.
+ * it next checks the claims. Claims reveal that a node was started on copies of the disks only if
+ * another node is using the array. A member has no claims if its sectors are larger than 4096 bytes
+ * or if it has no space for the record. Spares carry no claims, because a hung spare must not delay
+ * a takeover.
  *
  * <p>Threading: {@link #take}, {@link #begin} and {@link #release} must be called sequentially; the
  * other methods may be called at any time.
@@ -209,8 +210,8 @@ public final class OwnershipClaimManager {
   }
 
   /**
-   * Returns the claims of other ZooKeeper ensembles, after waiting until their owners are known to
-   * have stopped renewing them.
+   * Returns the ownership records that were written by clusters on other ZooKeeper ensembles. This
+   * method first waits until it is certain that none of these records is still being renewed.
    */
   private List<ForeignClaim> foreign(List<ClaimLocation> places) throws IOException {
     while (true) {
@@ -319,8 +320,8 @@ public final class OwnershipClaimManager {
   }
 
   /**
-   * Renews the claim on each member concurrently, so that a member that hangs does not delay the
-   * others.
+   * Renews the ownership record (claim) on all members concurrently, so that a hung member does not
+   * delay the others.
    */
   private void renew() {
     long _ = counter.incrementAndGet();
@@ -433,7 +434,9 @@ public final class OwnershipClaimManager {
     }
   }
 
-  /** Releases the claim of a slot whose node is dead and has been taken over. */
+  /**
+   * Marks a dead node's ownership record as released, after that node's slot has been taken over.
+   */
   public void adopted(int dead) {
     for (ClaimLocation place : locations()) {
       if (place.leg().receives() && taken && !overruled) {

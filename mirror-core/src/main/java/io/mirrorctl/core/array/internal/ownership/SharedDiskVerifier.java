@@ -18,10 +18,10 @@ import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
- * A check that a node uses the same disks as the other nodes of its cluster. A copy of a disk has
- * an identical superblock, so without this check each node would continue with its own data. The
- * other nodes continually renew their ownership records (claims). If the other nodes' claims do not
- * change on a disk, that disk is a copy.
+ * A check that a node uses the same disks as the other nodes of its cluster. A cloned disk has the
+ * same superblock as the original, so two nodes could otherwise write to different disks without
+ * noticing. The other nodes continually renew their ownership records (claims) on the real disks. A
+ * disk on which those ownership records never change must therefore be a clone.
  */
 public final class SharedDiskVerifier {
   /** The time within which a node must renew its claim, provided that the node can write. */
@@ -29,8 +29,8 @@ public final class SharedDiskVerifier {
 
   /**
    * The minimum number of polls within {@code TIMEOUT_MILLIS}. If there were fewer polls, this
-   * node's I/O must have been paused. A pause on this node means that I/O was paused on the other
-   * nodes too.
+   * node's I/O must have been paused. The other nodes were then paused too, so they could not renew
+   * their ownership records.
    */
   private static final long MIN_POLLS =
       TIMEOUT_MILLIS / OwnerLivenessMonitor.POLL_INTERVAL.toMillis();
@@ -46,7 +46,7 @@ public final class SharedDiskVerifier {
   private record MemberSlot(Member member, int slot) {}
 
   /**
-   * A claim that has not changed.
+   * Another node's ownership record that has stayed the same over successive polls.
    *
    * @param since the time at which it was first seen
    */
@@ -57,14 +57,18 @@ public final class SharedDiskVerifier {
   }
 
   /**
-   * The conclusion about a disk that is drawn from another node's claim. If the claims of several
-   * nodes lead to different conclusions, the constant that is declared first takes precedence.
+   * The result of checking whether another node uses the same disk, based on that node's ownership
+   * record on the disk. If the records of several nodes give different results, the result that is
+   * declared first in this enum wins.
    */
   private enum Verdict {
     /** The claim was renewed. */
     SAME_DISK,
     NOT_YET_KNOWN,
-    /** The claim on this disk was not renewed, although the owning node was able to write. */
+    /**
+     * Another node's ownership record was not renewed on this disk, although that node was able to
+     * write.
+     */
     OTHER_DISK,
     /** The claim's node is gone. */
     NOTHING
@@ -85,8 +89,8 @@ public final class SharedDiskVerifier {
   }
 
   /**
-   * Checks the disks. Must be called before anything is written, while no other node joins or
-   * leaves.
+   * Checks that this node sees the same disks as the other nodes. The caller must run this check
+   * before writing anything, and must keep other nodes from joining or leaving meanwhile.
    *
    * @throws ArrayException if one of the disks is not the disk that the other nodes use
    */
@@ -112,8 +116,9 @@ public final class SharedDiskVerifier {
   }
 
   /**
-   * Polls one member. A renewal by one node is sufficient, because another node may have lost its
-   * path to the disk.
+   * Checks whether the other nodes are renewing their ownership records on one member. One renewed
+   * record is enough to prove that the disk is shared, because the remaining nodes may have lost
+   * their paths to it.
    */
   private Verdict poll(Member member) throws IOException {
     Optional<OwnershipClaimArea> area = areas.claimArea(member);

@@ -31,9 +31,10 @@ import org.jspecify.annotations.Nullable;
  */
 final class MemberChangeOutcome {
   /**
-   * The amount by which the event count skips ahead after a change with an unknown outcome. Several
-   * nodes in succession may attempt the change and die, and each attempt may raise the event count.
-   * This constant exceeds the total increase that all failed attempts at one change could cause.
+   * The amount that is added to the event count after a change of members whose outcome is unknown.
+   * Several nodes in succession may attempt the change and die, and each attempt may raise the
+   * event count. The amount is large enough to skip every event count that the failed attempts
+   * could have written.
    */
   private static final int ATTEMPTS = 1000;
 
@@ -45,7 +46,10 @@ final class MemberChangeOutcome {
   private final Map<Member, Found> found;
   private final Superblock freshest;
 
-  /** The members that may have lost this node's writes, in their state before the change. */
+  /**
+   * The members that may have lost writes from this node. Each entry describes the member as it was
+   * before the change of members.
+   */
   private final List<ParallelMemberIo.Failure> restarted;
 
   private MemberChangeOutcome(
@@ -62,9 +66,10 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Reads the superblocks of all available members, including faulty members and incoming disks. If
-   * a member is unreadable only because it has lost unflushed writes, this method acknowledges the
-   * loss and reads again. The caller must then handle the {@link #losses}.
+   * Reads the superblocks of all available members, including faulty members and disks that are
+   * being added. A disk that has lost unflushed writes rejects requests until the loss is
+   * acknowledged. For such a disk, this method acknowledges the loss and retries the read. The
+   * caller must then deal with the lost writes, which {@link #losses} reports.
    *
    * @param decided the event count of a change that a live node is making. If superblocks with this
    *     count mark a member as leaving, that member is not read, because its disk may hang
@@ -145,8 +150,8 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns the active members that may have lost this node's writes and that this change does not
-   * rebuild.
+   * Returns the active members that may have lost writes from this node. Members that this change
+   * starts to rebuild are omitted.
    */
   List<ParallelMemberIo.Failure> losses(MemberSet next) {
     List<ParallelMemberIo.Failure> losses = new ArrayList<>();
@@ -187,10 +192,11 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns the member set that all nodes adopt when no node knows how far a change progressed. If
-   * a member was being re-added but its superblock was not updated, the member stays faulty. An
-   * unreadable member becomes faulty. The newest metadata may exist only on an unreadable member.
-   * The event count therefore jumps past any count that an unreadable member could hold.
+   * Returns the member set that all nodes adopt after an interrupted change, when no node knows how
+   * far the change got. If a member was being re-added but its superblock was not updated, the
+   * member stays faulty. An unreadable member becomes faulty. An unreadable member may have newer
+   * metadata than all the others. If any member is unreadable, the new event count is therefore set
+   * higher than any count that it could have.
    */
   MemberSet undecided() throws ArrayException {
     if (events() < before.events()) {
@@ -224,7 +230,8 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns the state of an incoming disk, or empty if its superblock does not record its arrival.
+   * Returns the state of a disk that is being added, or empty if the disk's own superblock does not
+   * show that it has joined the array.
    */
   private Optional<MirrorLeg> arrived(Member member, boolean undecided) throws ArrayException {
     int role = freshest.roleOf(member.devNumber());
@@ -249,9 +256,9 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Returns whether a member has been removed from the array. A member is still in the array if it
-   * has a role or has received the new event count. A member that had a role and is now marked
-   * faulty is also still in the array.
+   * Returns whether a member has been removed from the array. A member has not been removed if it
+   * still has a role, or if its superblock has the new event count. An active member that has
+   * merely been marked as faulty has not been removed either.
    */
   private boolean wasRemoved(MirrorLeg leg) {
     int number = leg.member().devNumber();
@@ -263,7 +270,9 @@ final class MemberChangeOutcome {
         && (own == null ? leg.isFaulty() : own.events() < freshest.events());
   }
 
-  /** Returns whether a new member has taken over this member's device number or its disk. */
+  /**
+   * Returns whether a new member now has the given member's device number or uses the same disk.
+   */
   private static boolean isSuperseded(MirrorLeg leg, List<MirrorLeg> come) {
     Member old = leg.member();
     return !leg.receives()
@@ -274,8 +283,8 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Updates the member objects with the superblocks and bad-block logs that were read. An incoming
-   * disk whose superblock lacks the newest event count keeps its previous metadata.
+   * Updates the member objects with the superblocks and bad-block logs that were read. A disk that
+   * is being added is updated only if its superblock has the newest event count.
    */
   void applyToMembers() {
     found.forEach((member, read) -> {
@@ -318,7 +327,7 @@ final class MemberChangeOutcome {
         role == Superblock.ROLE_SPARE ? new MemberState.Spare() : leg.member().failedElsewhere());
   }
 
-  /** Returns whether this change marks the member's replacement as in sync. */
+  /** Returns whether the disk that replaces this member becomes in sync with this change. */
   private boolean isReplaced(MirrorLeg leg) {
     return before.legs().stream()
         .filter(other ->

@@ -155,10 +155,10 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Sets the sector from which the member's rebuild resumes. A node that re-adds a disk resets the
-   * disk's rebuild checkpoint if the checkpoint is no longer usable. Some earlier releases omit the
-   * checkpoint reset. This method therefore trusts the checkpoint only if every node is known to
-   * perform the reset.
+   * Sets the sector from which the member's rebuild resumes. A node that re-adds a disk is expected
+   * to reset the disk's rebuild checkpoint if it is no longer valid, but some earlier releases do
+   * not. This method therefore trusts the checkpoint only if every node is known to reset invalid
+   * checkpoints.
    */
   private void resumeFrom(Member member, Superblock own) {
     member.resumeOffset(
@@ -363,8 +363,8 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Waits until no request is in flight on a member. This method is called when a member stays in
-   * the array although this node had stopped using it.
+   * Waits until no request is in flight on a member. This method is called when this node has
+   * stopped using a member but the cluster decides to keep it.
    */
   private void awaitOutstandingRequests(Member member) {
     try {
@@ -395,8 +395,8 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Adopts a new member set. Before a node sends any other I/O to a member that starts receiving
-   * writes, the node copies its bitmap slot to that member.
+   * Adopts a new member set. If a member is about to start receiving writes, this node copies its
+   * bitmap slot to that member before sending any other I/O.
    */
   private void adoptSet(MemberChangeOutcome settlement, MemberSet next) throws IOException {
     MemberSet before = members.current();
@@ -437,8 +437,9 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   /**
-   * Resizes this node's slot on all members. A member on which the resize fails is marked faulty.
-   * The slot on that member still records the old size, but is otherwise correct.
+   * Resizes this node's bitmap slot on all members. If the resize fails on a member, that member is
+   * marked faulty. After a failed resize, the member's bitmap slot still records the old size, but
+   * is otherwise correct.
    */
   private void resizeSlot(MemberSet next) throws IOException {
     var geometry = new BitmapGeometry(next.sizeSectors(), bitmap.geometry().chunkBytes());

@@ -55,8 +55,8 @@ public final class FullResyncPass {
   private boolean openEqualized;
 
   /**
-   * Whether the checksums of the chunk that is being copied become invalid when the copy is
-   * complete.
+   * Whether the current chunk's checksums must be discarded after the chunk has been copied. The
+   * checksums are discarded if the chunk had writes with an unknown outcome, as after a crash.
    */
   private boolean openUntracked;
 
@@ -125,8 +125,9 @@ public final class FullResyncPass {
 
   /**
    * Returns the next range at or after {@code from} that has to be copied. The range lies within
-   * one read unit and one chunk, and is widened to whole sectors of the members. This method also
-   * records in the bitmap that the chunks before the range are finished.
+   * one chunk and within one read unit (a region that is read from a single member). It is widened
+   * to whole sectors of the members. This method also records in the bitmap that the chunks before
+   * the range are finished.
    */
   public Optional<SectorRange> next(long from) {
     long at = from;
@@ -169,9 +170,9 @@ public final class FullResyncPass {
   }
 
   /**
-   * Returns the first contiguous sectors at or after {@code from} that are currently known to need
-   * copying. The requested length is rounded up to the end of a range that {@link #next} would
-   * return. The result is shorter if fewer sectors need copying.
+   * Returns the next contiguous run of sectors that is known to need copying, searching forward
+   * from {@code from}. The run may be longer than requested, because it ends where one of the
+   * ranges from {@link #next} would end. The result is shorter if fewer sectors need copying.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long start = firstAhead(from);
@@ -200,8 +201,8 @@ public final class FullResyncPass {
   }
 
   /**
-   * Returns whether this range is the last one in its chunk, so that the following range belongs to
-   * another batch.
+   * Returns whether this range is the last one in its chunk. If so, the next range belongs to a new
+   * batch.
    */
   public boolean endsChunk(SectorRange range) {
     return range.end() >= geometry.chunkRange(openChunk).end();
@@ -209,7 +210,7 @@ public final class FullResyncPass {
 
   /**
    * Returns the first sector at or after the given position that has to be copied, or -1 if there
-   * is none. The current chunk is assumed to be clean.
+   * is none. The caller has already found that the bitmap requires no copy of the given chunk.
    */
   private long firstWanted(long chunk, long at) {
     OptionalLong needed = bitmap.nextNeeded(chunk + 1);
@@ -247,11 +248,11 @@ public final class FullResyncPass {
   }
 
   /**
-   * Reconciles the neighboring sectors that share a checksum page with the current chunk. Checksums
-   * are discarded in whole pages, so this is the last chance to use the checksums of the
-   * neighboring sectors. A shared array skips this step, because the resync window does not cover
-   * the neighboring sectors. On a shared array, mismatches in the neighboring sectors are reported
-   * later instead of being reconciled.
+   * Reconciles the sectors outside the current chunk whose checksums are in the same pages as the
+   * chunk's. Checksums are discarded a whole page at a time, so this is the last chance to use them
+   * for these neighboring sectors. A shared array skips this step, because other nodes suspend
+   * their writes only inside the resync window, which excludes the neighboring sectors. On a shared
+   * array, mismatches in the neighboring sectors are reported later instead of being reconciled.
    */
   private void reconcileRestOfPages() throws IOException {
     ChecksumSubsystem kept = checksums.kept().orElse(null);
@@ -276,8 +277,8 @@ public final class FullResyncPass {
   }
 
   /**
-   * Returns whether the set has the same members in the same states as when the pass began. A
-   * member that has lost writes counts as changed, even if it is still in the same kind of state.
+   * Returns whether the members and their states are unchanged since the resync pass began. The
+   * result is also false if a member has lost writes, even though its state looks the same.
    */
   private boolean sameLegs(MemberSet now) {
     if (now.legs().size() != set.legs().size()
@@ -302,8 +303,8 @@ public final class FullResyncPass {
 
   /**
    * Records on disk that everything below the given sector has been copied. The position must not
-   * be the end of the array. After a crash, a member would count as in sync if its recovery offset
-   * were at the end of the array.
+   * be the end of the array. If the end of the array were recorded as the recovery offset, a crash
+   * would leave the member looking fully in sync.
    */
   public void checkpoint(long position) throws IOException {
     Invariant.check(!isAtEnd(position), "a checkpoint at the end, sector %d", position);
@@ -436,9 +437,9 @@ public final class FullResyncPass {
   }
 
   /**
-   * Returns whether a rebuilt replacement takes over the given member's role. The replaced member
-   * need not be in sync: it may have lost writes since the replacement began, and may itself be
-   * under rebuild.
+   * Returns whether a replacement disk has finished rebuilding and takes over the given member's
+   * role. The old member need not be in sync, because it may have lost writes in the meantime and
+   * be under rebuild itself.
    */
   private static boolean isReplaced(MirrorLeg leg, MemberSet now, List<Member> filled) {
     return leg.receives()

@@ -219,8 +219,8 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Returns whether the members must be compared with each other. A comparison can be necessary
-   * because the source may hold incorrect data even if it matches the expected checksums.
+   * Returns whether the members must be compared with each other. Checksums alone are not always
+   * enough, because the source's data can be wrong even if it matches them.
    */
   private boolean needsComparison(SectorRange range, BlockChecksums expected, boolean equalizes)
       throws IOException {
@@ -241,7 +241,10 @@ public final class ResyncRangeCopier {
     }
   }
 
-  /** Resolves differences between the in-sync members in a range that the pass does not copy. */
+  /**
+   * Resolves differences between the in-sync members in a range that the current resync or rebuild
+   * does not copy.
+   */
   void reconcile(ChecksumSubsystem kept, SectorRange range) throws IOException {
     AlignedRangeSplitter.forEach(
         range.startBytes(),
@@ -416,8 +419,8 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Returns whether the member's bad-block log already lists this range or can accept it. Only a
-   * member that is being rebuilt can accept a new range.
+   * Returns whether the range is already in the member's bad-block log or can be added to it. A
+   * range can be added only while the member is being rebuilt.
    */
   private boolean canRecordBadBlocks(MirrorLeg leg, SectorRange range) {
     Member member = leg.member();
@@ -446,9 +449,9 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Returns the source member for copying the range. The source is chosen as for a read, but only
-   * from members that have valid data for the whole range. Members without a late write in the
-   * range are preferred.
+   * Returns the member from which to copy the range. The read policy chooses among the members that
+   * have valid data for the whole range. If possible, this method avoids a member that has a late
+   * write in the range. A late write is one that completed after this node's lease had expired.
    */
   private Optional<MirrorLeg> source(MemberSet set, SectorRange range) {
     Predicate<MirrorLeg> whole =
@@ -502,9 +505,9 @@ public final class ResyncRangeCopier {
     }
 
     /**
-     * Splits the range at the boundaries of late writes (writes that completed after their node's
-     * lease had expired). After the split, no part is only partly covered by a late write on any
-     * member.
+     * Splits the range wherever a late write begins or ends. A late write is one that completed
+     * after its node's lease had expired. On any given member, each resulting part is either
+     * entirely affected by late writes or not affected at all.
      */
     List<SectorRange> split(SectorRange range) {
       return BadBlockLog.of(range).cutBy(byMember.values());
