@@ -127,7 +127,7 @@ public final class OutgoingMessageQueue<R> {
     }
   }
 
-  /** Ensures that all queued replies are sent, and returns immediately. */
+  /** Starts to send all queued replies, but does not wait until they have been sent. */
   public void sendWithoutWaiting() {
     if (becomesWriter()) {
       write(false);

@@ -30,6 +30,9 @@ import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
+/**
+ * The {@code attach} command, which attaches an array as a block device and optionally mounts it.
+ */
 @Command(
     name = "attach",
     description = {

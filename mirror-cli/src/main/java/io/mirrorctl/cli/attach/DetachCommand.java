@@ -15,6 +15,7 @@ import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
+/** The {@code detach} command, which unmounts an attached array and removes its block device. */
 @Command(name = "detach", description = "Unmount an attached array, and remove its block device.")
 public final class DetachCommand extends Subcommand {
   @Parameters(paramLabel = "NAME", description = "The array.")

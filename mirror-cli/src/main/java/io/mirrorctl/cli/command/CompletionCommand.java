@@ -14,6 +14,7 @@ import java.util.stream.Stream;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Parameters;
 
+/** The {@code completion} command, which prints a tab completion script for bash or zsh. */
 @Command(
     name = "completion",
     description = {

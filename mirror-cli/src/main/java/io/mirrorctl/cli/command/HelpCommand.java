@@ -11,6 +11,7 @@ import picocli.CommandLine;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Parameters;
 
+/** The {@code help} command, which explains a command or a concept. */
 @Command(
     name = "help",
     description = {

@@ -23,6 +23,7 @@ import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 
+/** The {@code setup} command, which configures and starts the services of this host. */
 @Command(
     name = "setup",
     description = {

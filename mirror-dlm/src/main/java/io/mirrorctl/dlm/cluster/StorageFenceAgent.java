@@ -66,7 +66,7 @@ final class StorageFenceAgent implements FenceAgent {
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
       LOG.log(
           Level.WARNING,
-          "fencing of {0} is postponed until the takeover, because no thread is available",
+          "no thread is available to fence {0} now; it will be fenced before its slots are taken over",
           victim);
     }
   }

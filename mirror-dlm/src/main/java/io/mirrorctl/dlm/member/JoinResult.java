@@ -34,7 +34,7 @@ public sealed interface JoinResult {
     }
   }
 
-  /** This membership has already joined or is joining, so nothing was done. */
+  /** This node has already joined or is joining, so nothing was done. */
   record Already(String text) implements JoinResult {}
 
   /**

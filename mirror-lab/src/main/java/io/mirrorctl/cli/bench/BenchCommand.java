@@ -17,6 +17,7 @@ import java.util.List;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 
+/** The {@code bench} command, which measures the overhead of mirroring on this host. */
 @Command(
     name = "bench",
     description = {

@@ -11,6 +11,7 @@ import java.util.Optional;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 
+/** The {@code demo} command, which kills a node during writes and verifies that no data is lost. */
 @Command(
     name = "demo",
     description = {

@@ -20,6 +20,7 @@ import java.util.concurrent.TimeUnit;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 
+/** The {@code simulate} command, which runs simulated clusters with injected faults. */
 @Command(
     name = "simulate",
     description = {

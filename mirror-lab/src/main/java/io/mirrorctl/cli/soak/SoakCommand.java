@@ -17,6 +17,7 @@ import java.util.stream.Collectors;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 
+/** The {@code soak} command, which runs real nodes under load and injects faults. */
 @Command(
     name = "soak",
     description = {

@@ -15,6 +15,7 @@ import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
+/** The {@code assemble} command, which starts an array on a node and exports it over NBD. */
 @Command(
     name = "assemble",
     description = "Start an array and export it over NBD under the same name.",

@@ -28,6 +28,7 @@ import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
+/** The {@code check} command, which compares all members of an array and lists the differences. */
 @Command(
     name = "check",
     description = {

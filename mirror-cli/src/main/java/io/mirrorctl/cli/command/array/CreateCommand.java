@@ -42,6 +42,7 @@ import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
+/** The {@code create} command, which creates a RAID1 array. */
 @Command(
     name = "create",
     description = {

@@ -20,6 +20,7 @@ import picocli.CommandLine.Model.CommandSpec;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Spec;
 
+/** The {@code grow} command, which changes an array's members, size, bitmap or checksums. */
 @Command(
     name = "grow",
     description = {

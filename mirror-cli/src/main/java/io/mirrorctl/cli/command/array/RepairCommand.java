@@ -12,6 +12,10 @@ import java.util.Optional;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 
+/**
+ * The {@code repair} command, which compares all members of an array and overwrites the copies that
+ * differ.
+ */
 @Command(
     name = "repair",
     description = {

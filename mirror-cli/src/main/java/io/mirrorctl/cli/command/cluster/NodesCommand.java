@@ -19,6 +19,7 @@ import java.util.Optional;
 import java.util.stream.Collectors;
 import picocli.CommandLine.Command;
 
+/** The {@code nodes} command, which shows the nodes of the cluster. */
 @Command(name = "nodes", description = "Show the nodes of the cluster.")
 public class NodesCommand extends NodeSubcommand {
   @Override

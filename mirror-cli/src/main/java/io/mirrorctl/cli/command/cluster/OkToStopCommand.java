@@ -16,6 +16,7 @@ import java.util.Optional;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 
+/** The {@code ok-to-stop} command, which checks whether this host can be stopped safely. */
 @Command(
     name = "ok-to-stop",
     description = {

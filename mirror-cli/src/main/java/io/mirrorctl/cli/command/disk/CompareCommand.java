@@ -24,6 +24,7 @@ import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Parameters;
 
+/** The {@code compare} command, which compares the data on the members of a stopped array. */
 @Command(
     name = "compare",
     description = {

@@ -18,6 +18,7 @@ import java.util.Locale;
 import java.util.Optional;
 import picocli.CommandLine.Command;
 
+/** The {@code examine-bitmap} command, which prints each disk's write-intent bitmap. */
 @Command(
     name = "examine-bitmap",
     description = {

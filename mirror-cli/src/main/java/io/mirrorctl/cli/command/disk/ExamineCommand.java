@@ -24,6 +24,7 @@ import java.util.Optional;
 import java.util.UUID;
 import picocli.CommandLine.Command;
 
+/** The {@code examine} command, which prints each disk's superblock. */
 @Command(
     name = "examine",
     description = {

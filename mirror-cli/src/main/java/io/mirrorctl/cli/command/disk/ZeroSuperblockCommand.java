@@ -19,6 +19,7 @@ import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
+/** The {@code zero-superblock} command, which erases the md superblocks of disks. */
 @Command(
     name = "zero-superblock",
     description = {

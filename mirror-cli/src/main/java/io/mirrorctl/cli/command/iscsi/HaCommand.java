@@ -13,6 +13,9 @@ import java.util.Optional;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Parameters;
 
+/**
+ * The {@code ha} command, which shows and changes the master of each LUN that several nodes serve.
+ */
 @Command(
     name = "ha",
     description = {

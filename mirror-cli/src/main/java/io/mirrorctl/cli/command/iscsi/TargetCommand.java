@@ -17,6 +17,7 @@ import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
+/** The {@code target} command, which manages the iSCSI targets that export arrays. */
 @Command(
     name = "target",
     description = {

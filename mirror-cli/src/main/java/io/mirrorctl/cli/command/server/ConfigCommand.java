@@ -15,6 +15,10 @@ import tools.jackson.databind.json.JsonMapper;
 import tools.jackson.dataformat.yaml.YAMLMapper;
 import tools.jackson.dataformat.yaml.YAMLWriteFeature;
 
+/**
+ * The {@code config} command, which prints the running configuration or checks a configuration
+ * file.
+ */
 @Command(
     name = "config",
     description = {

@@ -39,6 +39,7 @@ import picocli.CommandLine.Option;
 import picocli.CommandLine.ParameterException;
 import picocli.CommandLine.ParseResult;
 
+/** The {@code node} command, which runs a node until it receives SIGTERM. */
 @Command(
     name = "node",
     description = {

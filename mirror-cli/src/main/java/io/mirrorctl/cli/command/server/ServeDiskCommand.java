@@ -25,6 +25,9 @@ import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
+/**
+ * The {@code serve-disk} command, which serves one raw disk to the nodes until it receives SIGTERM.
+ */
 @Command(
     name = "serve-disk",
     description = {

@@ -14,6 +14,10 @@ import java.time.Duration;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Parameters;
 
+/**
+ * The {@code zookeeper} command, which runs one server of a ZooKeeper ensemble until it receives
+ * SIGTERM.
+ */
 @Command(
     name = "zookeeper",
     description = {

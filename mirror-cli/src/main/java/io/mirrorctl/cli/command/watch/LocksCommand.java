@@ -15,6 +15,7 @@ import java.util.OptionalLong;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Parameters;
 
+/** The {@code locks} command, which shows the cluster locks of clustered arrays. */
 @Command(
     name = "locks",
     description = {

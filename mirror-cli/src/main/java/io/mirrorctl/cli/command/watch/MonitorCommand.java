@@ -24,6 +24,10 @@ import org.jspecify.annotations.Nullable;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 
+/**
+ * The {@code monitor} command, which shows the current problems and then prints events as they
+ * happen.
+ */
 @Command(
     name = "monitor",
     description = {

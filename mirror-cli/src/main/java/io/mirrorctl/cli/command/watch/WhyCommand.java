@@ -15,6 +15,7 @@ import java.util.Optional;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Parameters;
 
+/** The {@code why} command, which explains why requests are blocked and what to do about it. */
 @Command(
     name = "why",
     description = {

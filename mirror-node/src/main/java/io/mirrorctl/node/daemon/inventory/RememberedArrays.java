@@ -142,7 +142,7 @@ public final class RememberedArrays implements Closeable {
             ? shared.orElseThrow()
             : local.orElseThrow(() ->
                 ArrayException.failed(
-                    "%s cannot be remembered, because the node has no state directory"
+                    "%s cannot be recorded for an automatic start, because the node has no state directory"
                         .formatted(name)));
     RememberedArrayRecord record = RememberedArrayRecord.of(array);
     lock.lockInterruptibly();

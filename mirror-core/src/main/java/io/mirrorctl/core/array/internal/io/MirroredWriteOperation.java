@@ -167,7 +167,8 @@ public final class MirroredWriteOperation {
   private DeviceException badBlocksError() {
     return new DeviceException(
         IoFailure.MEDIUM,
-        "some of sectors %s are in the bad-block logs of all in-sync members".formatted(range));
+        "part of the sector range %s is in the bad-block logs of all in-sync members"
+            .formatted(range));
   }
 
   /**

@@ -55,7 +55,7 @@ public final class DiskFailureRecorder {
     }
   }
 
-  /** Queues a report for each member that a membership change fails. */
+  /** Queues a report for each member that has become faulty in the new member set. */
   public void reportFailures(MemberSet before, MemberSet after) {
     for (MirrorLeg leg : before.notFaulty()) {
       Member member = leg.member();
