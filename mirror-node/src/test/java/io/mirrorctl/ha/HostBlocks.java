@@ -3,7 +3,7 @@ package io.mirrorctl.ha;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ClientLivenessLease;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
@@ -180,7 +180,7 @@ final class HostBlocks {
       turns.get(host).acquireUninterruptibly();
       try {
         awaitLease();
-        ClientLivenessLease.check();
+        ClientLivenessCheck.check();
         checkRight();
         check(
             isAlone(host), "%s writes in the range of host %d while another head does", head, host);

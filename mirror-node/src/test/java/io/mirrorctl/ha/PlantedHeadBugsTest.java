@@ -202,7 +202,7 @@ class PlantedHeadBugsTest {
               "goes on visiting"),
           bug(
               "a write begins although its host has abandoned the path",
-              "core/block/ClientLivenessLease",
+              "core/block/ClientLivenessCheck",
               "if (CURRENT.isBound() && !CURRENT.get().valid.getAsBoolean())",
               "if (false)",
               HeadSimulationRun.TROUBLED,

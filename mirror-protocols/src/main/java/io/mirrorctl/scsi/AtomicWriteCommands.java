@@ -4,7 +4,7 @@ import static io.mirrorctl.scsi.CommandAccessType.WRITE;
 import static io.mirrorctl.scsi.ScsiCommandDefinition.Amount.exactly;
 
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ClientLivenessLease;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
@@ -87,7 +87,7 @@ final class AtomicWriteCommands {
         throw new CheckCondition(Sense.MISCOMPARE.withInformation(difference[0]));
       }
       return ScsiResult.GOOD;
-    } catch (ClientLivenessLease.ExpiredException e) {
+    } catch (ClientLivenessCheck.ExpiredException e) {
       throw e; // Nothing was written.
     } catch (IOException | OutOfMemoryError e) {
       // The data may have been written, in which case a retry would report a false miscompare.

@@ -5,7 +5,7 @@ import static io.mirrorctl.scsi.CommandAccessType.NONE;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ClientLivenessLease;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.ExtendedCopyParameters;
@@ -110,7 +110,7 @@ final class ExtendedCopy {
       done = true;
     } catch (CheckCondition e) {
       throw e;
-    } catch (ScsiStatusException | ClientLivenessLease.ExpiredException | OutOfMemoryError e) {
+    } catch (ScsiStatusException | ClientLivenessCheck.ExpiredException | OutOfMemoryError e) {
       // These failures would cause the command to be retried.
       if (result.hasBegun()) {
         throw new CheckCondition(NOT_RETRYABLE);
@@ -276,7 +276,7 @@ final class ExtendedCopy {
           checkAccess(record, unit, unit == to ? CommandAccessType.WRITE : CommandAccessType.READ);
         }
         piece.run();
-      } catch (ClientLivenessLease.ExpiredException e) {
+      } catch (ClientLivenessCheck.ExpiredException e) {
         throw e;
       } catch (IOException e) {
         throw new CheckCondition(TARGET_FAILED);

@@ -3,7 +3,7 @@ package io.mirrorctl.scsi;
 import static java.util.Objects.requireNonNull;
 
 import io.mirrorctl.core.block.Batch;
-import io.mirrorctl.core.block.ClientLivenessLease;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.SharedRanges;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.ScsiResult;
@@ -227,9 +227,9 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   private @Nullable ScsiResult run() {
     try {
       return opcode.access().changes()
-          ? new ClientLivenessLease(task::mayChange).run(this::enterAndHandle)
+          ? new ClientLivenessCheck(task::mayChange).run(this::enterAndHandle)
           : enterAndHandle();
-    } catch (ClientLivenessLease.ExpiredException e) {
+    } catch (ClientLivenessCheck.ExpiredException e) {
       return null;
     } catch (IOException e) {
       LOG.log(Level.DEBUG, () -> "%s: %s".formatted(task.describe(), e));

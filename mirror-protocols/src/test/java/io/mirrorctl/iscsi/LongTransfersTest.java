@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
-import io.mirrorctl.core.block.ClientLivenessLease;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
@@ -68,7 +68,7 @@ class LongTransfersTest {
     @Override
     public synchronized void write(long offset, ByteBuffer from, Set<WriteOption> options)
         throws IOException {
-      ClientLivenessLease.check();
+      ClientLivenessCheck.check();
       if (isFull) {
         throw new DeviceException(IoFailure.NO_SPACE, "full");
       }

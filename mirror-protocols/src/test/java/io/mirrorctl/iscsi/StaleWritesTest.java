@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ClientLivenessLease;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -66,7 +66,7 @@ class StaleWritesTest {
           throw new IOException(e);
         }
       }
-      ClientLivenessLease.check();
+      ClientLivenessCheck.check();
       super.write(offset, from, options);
     }
   }
@@ -256,9 +256,9 @@ class StaleWritesTest {
   private static void awaitLease() throws IOException {
     for (int looks = 1000; ; looks--) {
       try {
-        ClientLivenessLease.check();
+        ClientLivenessCheck.check();
         return;
-      } catch (ClientLivenessLease.ExpiredException e) {
+      } catch (ClientLivenessCheck.ExpiredException e) {
         if (looks == 0) {
           throw e;
         }

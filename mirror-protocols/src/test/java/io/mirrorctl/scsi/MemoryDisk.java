@@ -3,7 +3,7 @@ package io.mirrorctl.scsi;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
-import io.mirrorctl.core.block.ClientLivenessLease;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
@@ -146,7 +146,7 @@ final class MemoryDisk implements BlockDevice {
       throws IOException {
     checkLength(from);
     int length = from.remaining();
-    ClientLivenessLease.check();
+    ClientLivenessCheck.check();
     call("write", offset, length, options);
     from.get(content, (int) offset, length);
     allocate(offset, length, true);
@@ -164,7 +164,7 @@ final class MemoryDisk implements BlockDevice {
       throw new DeviceException(IoFailure.NOT_SUPPORTED, "no atomic writes");
     }
     int length = from.remaining();
-    ClientLivenessLease.check();
+    ClientLivenessCheck.check();
     call("atomic", offset, length, WriteOption.NONE);
     from.get(content, (int) offset, length);
     allocate(offset, length, true);
@@ -177,7 +177,7 @@ final class MemoryDisk implements BlockDevice {
     byte[] held = Arrays.copyOfRange(content, (int) offset, (int) offset + length);
     boolean written = update.apply(ByteBuffer.wrap(held));
     if (written) {
-      ClientLivenessLease.check();
+      ClientLivenessCheck.check();
       System.arraycopy(held, 0, content, (int) offset, length);
       allocate(offset, length, true);
     }
@@ -233,7 +233,7 @@ final class MemoryDisk implements BlockDevice {
   @Override
   public synchronized void discard(long offset, long length, Set<WriteOption> options)
       throws IOException {
-    ClientLivenessLease.check();
+    ClientLivenessCheck.check();
     call("discard", offset, length, options);
     Arrays.fill(content, (int) offset, (int) (offset + length), (byte) 0);
     allocate(offset, length, false);
@@ -242,7 +242,7 @@ final class MemoryDisk implements BlockDevice {
   @Override
   public synchronized void writeZeroes(long offset, long length, Set<WriteOption> options)
       throws IOException {
-    ClientLivenessLease.check();
+    ClientLivenessCheck.check();
     call("zero", offset, length, options);
     Arrays.fill(content, (int) offset, (int) (offset + length), (byte) 0);
     allocate(offset, length, options.contains(WriteOption.KEEP_ALLOCATED));

@@ -39,7 +39,7 @@
  *       ReservationFencedDisk} fences a node by its {@code ReservationKey}; {@code
  *       DiskReservations}, {@code ScsiReservationKeyReader} and {@code NvmeReservationKeys} issue
  *       the {@code DiskCalls} to a {@code KernelDisk}.
- *   <li><b>Support for servers.</b> {@code ClientLivenessLease}, {@code LostWriteReporter} and
+ *   <li><b>Support for servers.</b> {@code ClientLivenessCheck}, {@code LostWriteReporter} and
  *       {@code SharedRanges}.
  *   <li><b>Linux bindings.</b> {@code Libc}, {@code AioSystemCalls} and {@code Errno}. {@code
  *       Blkid} identifies the contents of a {@code PartialDiskImage}.

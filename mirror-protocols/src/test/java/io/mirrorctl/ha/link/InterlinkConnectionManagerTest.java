@@ -5,8 +5,8 @@ import static org.awaitility.Awaitility.await;
 
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
-import io.mirrorctl.ha.link.RemoteBufferHandle.Access;
-import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
+import io.mirrorctl.ha.link.PeerAccessibleBufferHandle.Access;
+import io.mirrorctl.ha.link.PeerAccessibleBufferHandle.Region;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
@@ -85,7 +85,7 @@ class InterlinkConnectionManagerTest {
     InterlinkSession there = second.connected();
     InterlinkSession here = first.connected();
     ByteBuffer room = ByteBuffer.allocateDirect(1 << 20);
-    RemoteBufferHandle loan = there.lend(room, Access.WRITE);
+    PeerAccessibleBufferHandle loan = there.lend(room, Access.WRITE);
     byte[] data = bytes(1 << 20);
     var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
 
@@ -188,7 +188,7 @@ class InterlinkConnectionManagerTest {
       byte[] data = bytes(length);
       ByteBuffer room = ByteBuffer.allocate(length + 10).position(3);
       var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
-      RemoteBufferHandle source = there.lend(ByteBuffer.wrap(data), Access.READ);
+      PeerAccessibleBufferHandle source = there.lend(ByteBuffer.wrap(data), Access.READ);
 
       here.pull(source.place(), room.slice(3, length), ended::add);
       await().until(() -> !ended.isEmpty());
@@ -196,7 +196,7 @@ class InterlinkConnectionManagerTest {
       assertThat(room.get(2) + room.get(length + 3)).isZero();
 
       ByteBuffer back = ByteBuffer.allocate(length + 10);
-      RemoteBufferHandle target = there.lend(back, Access.WRITE);
+      PeerAccessibleBufferHandle target = there.lend(back, Access.WRITE);
       here.push(ByteBuffer.wrap(data), target.place().part(5, length), ended::add);
       await().until(() -> ended.size() == 2);
       assertThat(back.slice(5, length)).isEqualTo(ByteBuffer.wrap(data));
@@ -213,12 +213,12 @@ class InterlinkConnectionManagerTest {
     InterlinkSession there = second.connected();
     InterlinkSession here = first.connected();
     ByteBuffer room = ByteBuffer.allocate(1000);
-    RemoteBufferHandle read = there.lend(room, Access.READ);
-    RemoteBufferHandle written = there.lend(room, Access.WRITE);
+    PeerAccessibleBufferHandle read = there.lend(room, Access.READ);
+    PeerAccessibleBufferHandle written = there.lend(room, Access.WRITE);
     read.end();
     written.end();
     ByteBuffer next = ByteBuffer.allocate(1000); // This buffer may get the same number.
-    List<RemoteBufferHandle> others = new ArrayList<>();
+    List<PeerAccessibleBufferHandle> others = new ArrayList<>();
     for (int i = 0; i < InterlinkSession.BUFFERS; i++) {
       others.add(there.lend(next, Access.WRITE));
     }
@@ -234,7 +234,7 @@ class InterlinkConnectionManagerTest {
     assertThat(there.lend(room, Access.READ)).isNull();
     assertThat(there.push(room, written.place(), ended::add))
         .isEqualTo(InterlinkRequestResult.BUSY);
-    others.forEach(RemoteBufferHandle::end);
+    others.forEach(PeerAccessibleBufferHandle::end);
   }
 
   @Test
@@ -251,7 +251,8 @@ class InterlinkConnectionManagerTest {
   @Test
   void aHeadThatReachesForWhatItWasNotLentIsDisconnected() {
     var ended = new ConcurrentLinkedQueue<InterlinkRequestResult>();
-    RemoteBufferHandle loan = second.connected().lend(ByteBuffer.allocate(100), Access.READ);
+    PeerAccessibleBufferHandle loan =
+        second.connected().lend(ByteBuffer.allocate(100), Access.READ);
     Region lent = loan.place();
 
     for (Region wrong :
@@ -278,7 +279,7 @@ class InterlinkConnectionManagerTest {
     List<Integer> endedAtDown = new ArrayList<>();
     int begun = 0;
     for (int i = 0; i < 50; i++) {
-      RemoteBufferHandle loan = there.lend(source, Access.READ);
+      PeerAccessibleBufferHandle loan = there.lend(source, Access.READ);
       InterlinkRequestResult answer =
           here.pull(
               loan.place(),
@@ -306,7 +307,8 @@ class InterlinkConnectionManagerTest {
   @Test
   void aSilentLinkIsDownAndComesBack() {
     InterlinkSession before = first.connected();
-    RemoteBufferHandle loan = second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
+    PeerAccessibleBufferHandle loan =
+        second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
     Queue<InterlinkRequestResult> ended = new ConcurrentLinkedQueue<>();
 
     wire.hold(); // More data is in flight than the sockets can buffer.

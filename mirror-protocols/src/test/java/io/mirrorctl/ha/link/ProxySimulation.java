@@ -2,7 +2,7 @@ package io.mirrorctl.ha.link;
 
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
-import io.mirrorctl.core.block.ClientLivenessLease;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.WriteOption;
@@ -243,7 +243,7 @@ final class ProxySimulation {
       sleep(atMaster, random.nextInt(5) == 0 ? 12_000 : 10);
       ranges[initiator].lock();
       try {
-        ClientLivenessLease.check();
+        ClientLivenessCheck.check();
         sleep(atMaster, 10);
         long number = from.getLong(from.position());
         check(

@@ -8,7 +8,7 @@ import io.mirrorctl.core.array.internal.io.ArrayIoPath;
 import io.mirrorctl.core.array.internal.io.AtomicWriteExecutor;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.block.AlignedBuffers;
-import io.mirrorctl.core.block.ClientLivenessLease;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.UnfinishedWriteException;
@@ -39,7 +39,7 @@ public final class AtomicWrites implements AtomicWriteExecutor {
    * A lease that is always valid. An atomic write that has started uses this lease, so that the
    * write continues even if its client disconnects.
    */
-  private static final ClientLivenessLease BEGUN = new ClientLivenessLease(() -> true);
+  private static final ClientLivenessCheck BEGUN = new ClientLivenessCheck(() -> true);
 
   private final RedoAreaReservation redo;
   private final String name;
@@ -132,7 +132,7 @@ public final class AtomicWrites implements AtomicWriteExecutor {
       data.read(start, old, true);
       block.put(RedoArea.BLOCK_BYTES, old.flip(), 0, span);
       block.put(RedoArea.BLOCK_BYTES + skip, from, from.position(), from.remaining());
-      ClientLivenessLease.check();
+      ClientLivenessCheck.check();
       Void _ =
           BEGUN.run(() -> {
             write(place, start, block, old);

@@ -10,7 +10,7 @@ import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ClientLivenessLease;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
@@ -502,13 +502,13 @@ public final class ArrayIoPath {
       throws IOException {
     BitmapTrackedWrite write = BitmapTrackedWrite.start(range, note, bitmap, account);
     try {
-      ClientLivenessLease.check();
+      ClientLivenessCheck.check();
       writes
           .write(write.range(), durable, () -> write.end(false), operation)
           .runUntilAcknowledgeable();
       recordRepairedSectors();
       write.done();
-    } catch (ClientLivenessLease.ExpiredException e) {
+    } catch (ClientLivenessCheck.ExpiredException e) {
       write.end(true);
       throw e;
     } catch (InterruptedIOException e) {

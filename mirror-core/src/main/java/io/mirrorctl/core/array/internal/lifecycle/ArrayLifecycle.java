@@ -73,7 +73,7 @@ public final class ArrayLifecycle {
   private final ClusterPort cluster;
   private final ArrayOptions options;
   private final AtomicWriteCrashRecovery replay;
-  private final BitmapDaemon daemon;
+  private final PeriodicArrayMaintenance daemon;
   private final UnresponsiveDiskPolicy silent;
   private final LongSupplier clientRequests;
   private long requests;
@@ -135,7 +135,7 @@ public final class ArrayLifecycle {
     this.silent = silent;
     this.clientRequests = clientRequests;
     this.notices = new ArrayAssemblyWarnings(assembly.notices(), assembly.members());
-    this.daemon = new BitmapDaemon(this::checkDisks, bitmap, this::tick, env);
+    this.daemon = new PeriodicArrayMaintenance(this::checkDisks, bitmap, this::tick, env);
     this.claims = claims();
   }
 

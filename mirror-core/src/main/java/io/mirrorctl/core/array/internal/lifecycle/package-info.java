@@ -2,7 +2,8 @@
  * Starts and stops the use of an assembled array on this node.
  *
  * <p>{@link ArrayLifecycle} claims the disks, runs {@link ArrayStartupMetadataWriter}, starts the
- * features and the {@link BitmapDaemon}, and finally runs {@link ArrayShutdownMetadataWriter}.
+ * features and the {@link PeriodicArrayMaintenance}, and finally runs {@link
+ * ArrayShutdownMetadataWriter}.
  *
  * <p>Not API: may change in any release.
  */

@@ -13,7 +13,7 @@ import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.AsyncBatchDisk;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ClientLivenessLease;
+import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
@@ -46,7 +46,7 @@ class ClientLeaseTest {
 
   private final List<SimDisk> disks = ArrayRig.disks(2);
   private final AtomicBoolean valid = new AtomicBoolean(true);
-  private final ClientLivenessLease lease = new ClientLivenessLease(valid::get);
+  private final ClientLivenessCheck lease = new ClientLivenessCheck(valid::get);
   private final ExecutorService threads = Executors.newCachedThreadPool();
   private LocalMirror mirror;
 
@@ -122,7 +122,7 @@ class ClientLeaseTest {
     newer.get(TestTimeout.SECONDS, TimeUnit.SECONDS);
     assertThatThrownBy(() -> waits.get(TestTimeout.SECONDS, TimeUnit.SECONDS))
         .rootCause()
-        .isInstanceOf(ClientLivenessLease.ExpiredException.class);
+        .isInstanceOf(ClientLivenessCheck.ExpiredException.class);
     assertThat(ArrayRig.read(mirror, BLOCK, BLOCK)).isEqualTo(bytes(3, BLOCK));
     assertThat(ArrayRig.read(mirror, 0, BLOCK)).isEqualTo(bytes(2, BLOCK));
     assertEqualData(disks.get(0), disks.get(1));

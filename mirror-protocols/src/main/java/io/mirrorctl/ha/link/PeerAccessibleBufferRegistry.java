@@ -3,8 +3,8 @@ package io.mirrorctl.ha.link;
 import static com.google.common.base.Preconditions.checkArgument;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
-import io.mirrorctl.ha.link.RemoteBufferHandle.Access;
-import io.mirrorctl.ha.link.RemoteBufferHandle.Region;
+import io.mirrorctl.ha.link.PeerAccessibleBufferHandle.Access;
+import io.mirrorctl.ha.link.PeerAccessibleBufferHandle.Region;
 import io.mirrorctl.net.ProtocolViolation;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -21,7 +21,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: safe to call from any thread. No caller blocks for longer than it takes to copy the
  * data of one frame.
  */
-final class RemoteBufferRegistry {
+final class PeerAccessibleBufferRegistry {
   private final int bytes;
   private final Slot[] slots;
   private final Queue<Slot> free = new ConcurrentLinkedQueue<>();
@@ -32,7 +32,7 @@ final class RemoteBufferRegistry {
    * @param count the maximum number of buffers that can be lent at a time
    * @param bytes the maximum size of each buffer
    */
-  RemoteBufferRegistry(int count, int bytes) {
+  PeerAccessibleBufferRegistry(int count, int bytes) {
     this.bytes = bytes;
     this.slots = IntStream.range(0, count).mapToObj(Slot::new).toArray(Slot[]::new);
     free.addAll(List.of(slots));
@@ -43,7 +43,7 @@ final class RemoteBufferRegistry {
    *
    * @return the loan, or null if too many buffers are already lent
    */
-  @Nullable RemoteBufferHandle lend(ByteBuffer memory, Access access) {
+  @Nullable PeerAccessibleBufferHandle lend(ByteBuffer memory, Access access) {
     checkArgument(
         memory.remaining() <= bytes,
         "a buffer of %s bytes is too large to lend",
@@ -102,12 +102,12 @@ final class RemoteBufferRegistry {
       this.number = number;
     }
 
-    synchronized RemoteBufferHandle lend(ByteBuffer newMemory, Access newAccess) {
+    synchronized PeerAccessibleBufferHandle lend(ByteBuffer newMemory, Access newAccess) {
       memory = newMemory;
       access = newAccess;
       use++;
       var place = new Region(number, use, 0, newMemory.limit());
-      return new RemoteBufferHandle() {
+      return new PeerAccessibleBufferHandle() {
         @Override
         public Region place() {
           return place;

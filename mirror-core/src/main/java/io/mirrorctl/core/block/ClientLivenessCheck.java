@@ -14,8 +14,8 @@ import java.util.function.BooleanSupplier;
  * pieces, with a lease check for each piece. For asynchronous transfers, {@link Transfer#mayBegin}
  * checks the lease.
  */
-public final class ClientLivenessLease {
-  private static final ScopedValue<ClientLivenessLease> CURRENT = ScopedValue.newInstance();
+public final class ClientLivenessCheck {
+  private static final ScopedValue<ClientLivenessCheck> CURRENT = ScopedValue.newInstance();
 
   private final BooleanSupplier valid;
 
@@ -25,7 +25,7 @@ public final class ClientLivenessLease {
    * @param valid returns whether the lease is still valid; it is called with a range locked, and
    *     must neither block nor throw
    */
-  public ClientLivenessLease(BooleanSupplier valid) {
+  public ClientLivenessCheck(BooleanSupplier valid) {
     this.valid = valid;
   }
 

@@ -14,8 +14,9 @@ import org.jspecify.annotations.Nullable;
  * A task that runs every {@code daemon_sleep} seconds until closed. Each run checks the disks,
  * sweeps the bitmap and stores checksums.
  */
-final class BitmapDaemon implements AutoCloseable {
-  private static final System.Logger LOG = System.getLogger(BitmapDaemon.class.getName());
+final class PeriodicArrayMaintenance implements AutoCloseable {
+  private static final System.Logger LOG =
+      System.getLogger(PeriodicArrayMaintenance.class.getName());
 
   private final Runnable diskCheck;
   private final WriteIntentBitmap bitmap;
@@ -25,7 +26,7 @@ final class BitmapDaemon implements AutoCloseable {
   private @Nullable ScheduledFuture<?> ticks;
   private boolean closed;
 
-  BitmapDaemon(Runnable look, WriteIntentBitmap bitmap, IoTask checksums, Env env) {
+  PeriodicArrayMaintenance(Runnable look, WriteIntentBitmap bitmap, IoTask checksums, Env env) {
     this.diskCheck = look;
     this.bitmap = bitmap;
     this.checksums = checksums;
