@@ -155,7 +155,7 @@ abstract class CommitsContract extends StorePeers {
     Bytes more = Bytes.of(new byte[Store.COMMIT_BYTES]);
     assertThatThrownBy(() -> a.store().commit(List.of(new Put("/a", more, 0))))
         .isInstanceOf(IllegalArgumentException.class)
-        .hasMessageContaining("at most " + Store.COMMIT_BYTES);
+        .hasMessageContaining("the maximum is " + Store.COMMIT_BYTES);
     assertThatThrownBy(() ->
             a.store()
                 .commit(
@@ -164,7 +164,7 @@ abstract class CommitsContract extends StorePeers {
                         .map(StoreOp.class::cast)
                         .toList()))
         .isInstanceOf(IllegalArgumentException.class)
-        .hasMessageContaining("5000 parts");
+        .hasMessageContaining("5000 operations");
   }
 
   @Test
