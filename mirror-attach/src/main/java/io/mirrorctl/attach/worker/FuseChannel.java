@@ -215,24 +215,28 @@ public final class FuseChannel implements KernelBlockRequestChannel {
     }
     reply.position(REPLY_HEADER_BYTES);
     reply.putLong(ROOT).putLong(bytes - 1).putInt(1).putInt(0).put((byte) 0);
-    reply.putInt(0, reply.position()).putInt(4, NOTIFY_STORE).putLong(UNIQUE, 0);
-    vector.set(replyAddress, reply.position(), replyAddress, 0);
-    int result = SystemCall.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
-    // These two errors only mean that the file has been unmounted.
-    if (result != -SystemCall.ENOENT && result != -SystemCall.ENODEV) {
-      SystemCall.check("extending the FUSE file", result);
-    }
+    SystemCall.check("extending the FUSE file", write(NOTIFY_STORE, 0, replyAddress, 0));
   }
 
   private void send(KernelRequest request, int errno, int dataBytes) {
     long unique = memory.getLong(log.messageStart(request) + UNIQUE);
-    reply.putInt(0, reply.position() + dataBytes).putInt(4, -errno).putLong(UNIQUE, unique);
-    vector.set(replyAddress, reply.position(), log.address(log.dataStart(request)), dataBytes);
+    int result = write(-errno, unique, log.address(log.dataStart(request)), dataBytes);
+    checkState(result >= 0, "a FUSE reply failed with errno %s", -result);
+  }
+
+  /**
+   * Sends the message in the reply buffer, followed by the given data. It is not an error if the
+   * request or the mount no longer exists.
+   *
+   * @param code the negated errno of a reply, or the code of a notification
+   * @param unique the ID of the request, or 0 for a notification
+   * @return a negated errno if the kernel refuses the message
+   */
+  private int write(int code, long unique, long dataAddress, int dataBytes) {
+    reply.putInt(0, reply.position() + dataBytes).putInt(4, code).putLong(UNIQUE, unique);
+    vector.set(replyAddress, reply.position(), dataAddress, dataBytes);
     int result = SystemCall.WRITEV.call(kernel.descriptor(), vector.address(), IoVector.COUNT);
-    checkState(
-        result >= 0 || result == -SystemCall.ENOENT || result == -SystemCall.ENODEV,
-        "a FUSE reply failed with errno %s",
-        -result);
+    return result == -SystemCall.ENOENT || result == -SystemCall.ENODEV ? 0 : result;
   }
 
   private void putInit(int readAhead, int offered) {
