@@ -3,6 +3,7 @@ package io.mirrorctl.core.array.internal.lifecycle;
 import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.collect.ImmutableList;
+import com.google.common.io.Closer;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
@@ -369,21 +370,13 @@ public final class ArrayLifecycle {
   }
 
   private void closeDevices() throws IOException {
-    IOException first = null;
-    for (MirrorLeg leg : members.current().legs()) {
-      try {
-        leg.member().close();
-      } catch (IOException e) {
-        if (first == null) {
-          first = e;
-        } else {
-          first.addSuppressed(e);
-        }
+    try (Closer closer = Closer.create()) {
+      // A Closer closes in reverse order.
+      for (MirrorLeg leg : members.current().legs().reversed()) {
+        closer.register(leg.member()::close);
       }
-    }
-    if (first != null) {
-      throw new DeviceException(
-          IoFailure.OTHER, "closing " + name + ": " + first.getMessage(), first);
+    } catch (IOException e) {
+      throw new DeviceException(IoFailure.OTHER, "closing " + name + ": " + e.getMessage(), e);
     }
   }
 
