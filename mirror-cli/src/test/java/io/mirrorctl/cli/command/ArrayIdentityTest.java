@@ -540,6 +540,7 @@ class ArrayIdentityTest {
 
     String said = run("detail", "v").err();
     assertThat(said)
+        .contains("when the array was last in use here, ")
         .contains("had been marked as failed, and the array was running on " + at("b"))
         .doesNotContain("run: true");
     assertThat(run("assemble", "--scan").out()).contains("had been marked as failed");

@@ -210,6 +210,7 @@ class AssemblyDiskSelectorTest {
 
     assertThatThrownBy(() -> catalog.decide(request, Optional.empty(), Set.of()))
         .isInstanceOf(ArrayException.class)
+        .hasMessageContaining("when the array was last in use here, ")
         .hasMessageContaining(
             "had been marked as failed, and the array was running on " + disks.get(1));
   }
