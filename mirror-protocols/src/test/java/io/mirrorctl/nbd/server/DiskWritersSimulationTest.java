@@ -71,6 +71,12 @@ class DiskWritersSimulationTest {
     }
   }
 
+  /** In this run, a disconnected host dies during a write after another host has taken over. */
+  @Test
+  void aDisconnectedHostsLastWriteDoesNotReachTheDisks() throws Exception {
+    assertThat(new Life(184914452, Rules.ALL).lost()).isEmpty();
+  }
+
   @Tag("slow")
   @Test
   void aWriteIsLostIfSeveralMayWrite() throws Exception {
@@ -168,16 +174,21 @@ class DiskWritersSimulationTest {
       if (dead) {
         throw new DeviceException(IoFailure.GONE, "the client is dead");
       }
-      if (lost && !server.admits(this, client.returning())) {
-        throw new DeviceException(IoFailure.GONE, "the server lets it in no more");
+      if (!connect()) {
+        throw new DeviceException(IoFailure.GONE, "the server refuses the new connection");
       }
-      lost = false;
+    }
+
+    /** Reconnects if the connection was lost. Returns whether requests can reach the server. */
+    private synchronized boolean connect() {
+      lost = lost && !server.admits(this, client.returning());
+      return !lost;
     }
 
     @Override
     public synchronized void write(long offset, ByteBuffer from, Set<WriteOption> options)
         throws IOException {
-      if (dead && last.isEmpty()) {
+      if (dead && last.isEmpty() && connect()) {
         byte[] data = new byte[from.remaining()];
         from.get(data);
         last = Optional.of(() -> server.disk.corrupt(offset, data));
