@@ -79,16 +79,14 @@ final class InFlightRequestCounter {
    * Records that the reply to a request has been sent or can never be sent.
    *
    * @param refused whether {@link #notDue} has already recorded the request as rejected
-   * @return whether no requests remain
    */
-  boolean gone(boolean refused) {
-    boolean last = inFlight.decrementAndGet() == 0;
+  void gone(boolean refused) {
+    inFlight.decrementAndGet();
     if (refused) {
       signalIfAwaited();
     } else {
       notDue();
     }
-    return last;
   }
 
   /** Waits until another request may start, or the connection is aborted. */

@@ -480,7 +480,7 @@ public final class RequestDispatcher<Q, R>
       case CUT -> {
         protocol.discard(request);
         tally.done();
-        var _ = tally.gone(false);
+        tally.gone(false);
         yield null;
       }
     };
@@ -552,8 +552,9 @@ public final class RequestDispatcher<Q, R>
     if (what == Ended.NOTHING) {
       return;
     }
-    boolean last = tally.gone(what == Ended.REFUSED);
-    if (last && left) {
+    tally.gone(what == Ended.REFUSED);
+    // Read the count last, because new requests can start until the last thread has left.
+    if (left && tally.isEmpty()) {
       env.ioWhenPossible(this::end);
     }
   }

@@ -6,12 +6,15 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
+import java.lang.reflect.Field;
 import java.net.StandardProtocolFamily;
 import java.net.UnixDomainSocketAddress;
 import java.nio.channels.ServerSocketChannel;
 import java.nio.channels.SocketChannel;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.concurrent.locks.ReentrantLock;
+import org.awaitility.Awaitility;
 import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -80,6 +83,39 @@ class RequestDispatcherTest {
     exchange.serve();
     exchange.awaitOver();
     assertThat(exchange.isCut()).isTrue();
+  }
+
+  /**
+   * A disk server admits the next writer as soon as a connection has ended, so a write that is
+   * still in flight could overwrite that writer's data.
+   */
+  @Test
+  void aDelayedCompletionDoesNotEndAConnectionThatHasALaterRequest() throws Exception {
+    var _ = exchange.next();
+    // After a wait, a completion signals under the counter's lock, which lets this test delay it.
+    assertThat(exchange.awaitOver(0)).isFalse();
+    var lock = (ReentrantLock) field(field(exchange, "tally"), "lock");
+    Thread completion;
+    lock.lock();
+    try {
+      completion = Thread.ofPlatform().start(() -> exchange.gone("answer"));
+      Awaitility.await().atMost(TestTimeout.AFTER).until(lock::hasQueuedThreads);
+      var _ = exchange.next();
+      exchange.over();
+    } finally {
+      lock.unlock();
+    }
+    completion.join();
+
+    assertThat(exchange.awaitOver(Duration.ofMillis(300).toNanos())).as("ended early").isFalse();
+    exchange.gone("answer");
+    assertThat(exchange.awaitOver(TestTimeout.AFTER.toNanos())).isTrue();
+  }
+
+  private static Object field(Object owner, String name) throws ReflectiveOperationException {
+    Field field = owner.getClass().getDeclaredField(name);
+    field.setAccessible(true);
+    return field.get(owner);
   }
 
   /** An endless stream of requests, each of which starts immediately. */
