@@ -22,7 +22,7 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The queue for one lock name within a process. The queue tracks the lock's local holders and its
+ * The queue for one lock name within a process. It tracks the lock's local holders and its
  * waiting requests.
  *
  * <p>Two invariants provide mutual exclusion. First, the modes of the local holders are compatible

@@ -50,7 +50,7 @@ public final class LockHandle implements AutoCloseable {
   }
 
   /**
-   * Returns the fencing token. The token is greater than the token of every earlier holder that
+   * Returns the fencing token, which is greater than that of every earlier holder that
    * held this lock in an incompatible mode. Send the token with each request to the protected
    * resource. The resource should reject tokens lower than the highest token that it has seen. A
    * conversion may increase the token.

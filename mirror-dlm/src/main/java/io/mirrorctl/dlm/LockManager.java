@@ -76,8 +76,7 @@ public final class LockManager implements AutoCloseable {
   private static final PastIncarnationIoTracker PAST = new PastIncarnationIoTracker();
 
   /**
-   * The time limit for blocking calls. The limit is longer than the join timeout, so a call reaches
-   * the limit only if ZooKeeper is unreachable.
+   * The timeout for blocking calls. It is longer than the join timeout, so it expires only if ZooKeeper is unreachable.
    */
   private static final Duration AWAIT_TIMEOUT = Duration.ofSeconds(90);
 
@@ -112,8 +111,7 @@ public final class LockManager implements AutoCloseable {
   }
 
   /**
-   * Joins with custom settings. The session timeout of the options is ignored, because it is
-   * derived from the cluster's heartbeat.
+   * Joins with custom settings. The session timeout is derived from the cluster's heartbeat, so the one in {@code servers} is ignored.
    *
    * @param listener is notified when nodes join or leave, and when this node halts
    */
@@ -258,8 +256,7 @@ public final class LockManager implements AutoCloseable {
   /**
    * Joins a lockspace together with its broadcast channel. A member that does not reply to a
    * broadcast in time is ejected from the cluster. This node halts if it cannot apply a message.
-   * This node also halts if it has sent a message in its first transaction and that transaction
-   * then fails.
+   * It also halts if the transaction that it runs on joining fails after sending a message.
    *
    * @param listener is notified when members join or leave
    * @param receiver applies the messages of other nodes, possibly before this method returns

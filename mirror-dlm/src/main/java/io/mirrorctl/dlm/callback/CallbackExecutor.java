@@ -32,7 +32,7 @@ public final class CallbackExecutor implements Executor {
   private boolean watching;
   private long started;
 
-  /** Creates a dispatcher that passes anything a callback throws to {@code onFailure}. */
+  /** Creates an executor that passes anything a callback throws to {@code onFailure}. */
   public CallbackExecutor(Env env, Consumer<Throwable> onFailure) {
     this.env = env;
     this.onFailure = onFailure;

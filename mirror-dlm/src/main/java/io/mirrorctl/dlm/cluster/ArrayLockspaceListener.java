@@ -5,7 +5,7 @@ import io.mirrorctl.dlm.lock.LockspaceListener;
 import java.util.Optional;
 
 /**
- * The listener for the joins and departures that an array's lockspace reports. The listener runs on
+ * The listener for the joins and departures that an array's lockspace reports. It runs on
  * the event loop.
  */
 final class ArrayLockspaceListener implements LockspaceListener {

@@ -38,12 +38,9 @@ import java.util.function.Consumer;
 import java.util.stream.Collectors;
 
 /**
- * The handler that updates the array when other nodes send messages, join or leave. The handler
- * processes one event at a time, on threads that may block.
+ * The handler that updates the array when other nodes send messages, join or leave. It processes one event at a time, on threads that may block.
  *
- * <p>A known limitation arises if only this node loses a disk server while another node is waiting
- * for this node's answer. This node then cannot mark the server's disk as failed. Unable to fail
- * the disk, this node keeps waiting for the disk server and is ejected after 35 s.
+ * <p>Known limitation: this node cannot mark a disk as failed while another node is waiting for its answer. If only this node loses a disk server at that moment, it keeps waiting for the server and is ejected after 35 s.
  */
 final class ArrayMessageHandler implements MessageListener {
   private static final System.Logger LOG = DlmLogger.of(ArrayMessageHandler.class);

@@ -31,9 +31,7 @@ import java.util.function.Supplier;
 final class ArrayTokenLock {
 
   /**
-   * A source that reports which other nodes use the array. This node checks which nodes use the
-   * array when it acquires the array's token lock. The set of nodes cannot change until the token
-   * lock is released.
+   * Reports which other nodes use the array. It is queried when this node acquires the array's token lock, and the result stays valid until the lock is released.
    */
   interface Others {
     /** Returns the slots of the other nodes that have the array in use. */

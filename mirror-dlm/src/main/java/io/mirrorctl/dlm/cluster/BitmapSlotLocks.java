@@ -73,7 +73,7 @@ final class BitmapSlotLocks implements ArrayTokenLock.Others {
     return members;
   }
 
-  /** Returns the nodes in the slots of {@link #members}. */
+  /** Returns the other nodes that occupy a slot; see {@link #members}. */
   List<Incarnation> nodes() {
     return others().values().stream()
         .map(member -> new Incarnation(member.node(), member.incarnation()))

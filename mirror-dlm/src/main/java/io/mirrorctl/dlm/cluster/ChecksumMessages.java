@@ -57,8 +57,7 @@ final class ChecksumMessages {
   record Written(int unwritten, BitSet mask) {}
 
   /**
-   * Returns a query for the node in the given slot. The query asks which of the given blocks that
-   * node has written.
+   * Returns a message that asks the node in {@code slot} which of the given blocks it has written.
    */
   static Application query(int slot, long first, int count) {
     return new Application(

@@ -234,8 +234,7 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Returns the reason why this node's last takeover from a dead node failed, or empty if the
-   * takeover did not fail.
+   * Returns why this node's last takeover from a dead node failed, or empty if it did not.
    */
   public Optional<String> takeoverFailure() {
     return parts.takeover().lastFailure();
@@ -474,8 +473,7 @@ public final class ClusterArray implements Mirror {
   /**
    * Waits for the I/O margin, which is the time that the storage may need to complete outstanding
    * requests. The cluster waits for the same length of time after a lease expires. The wait is
-   * needed because a disk may still execute requests that were sent over a broken path. If a disk
-   * server's disk takes longer than this wait, a late request can overwrite newer data.
+   * needed because a disk may still execute requests that were sent over a broken path. If the disk behind a disk server delays a write for longer than the margin, that write can overwrite newer data.
    */
   private void awaitMargin() {
     try {

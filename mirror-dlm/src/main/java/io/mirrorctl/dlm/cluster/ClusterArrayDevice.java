@@ -38,7 +38,7 @@ final class ClusterArrayDevice implements BlockDevice {
   private final Condition ended = lock.newCondition();
   private int inFlight;
 
-  /** The reason why requests fail. The reason is set once, under the lock. */
+  /** The reason why new requests are rejected, or empty while the device is open. Written under the lock. */
   private volatile Optional<String> closed = Optional.empty();
 
   /**

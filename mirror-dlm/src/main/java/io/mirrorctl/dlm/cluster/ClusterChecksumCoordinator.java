@@ -48,8 +48,7 @@ final class ClusterChecksumCoordinator {
   private final Env env;
 
   /**
-   * The lock that serializes updates of the lockspace setting. The array's {@code token} lock is
-   * not enough to serialize the updates, because several local threads can share it.
+   * Serializes updates of the lockspace setting. The array's {@code token} lock is not enough, because several local threads can share it.
    */
   private final ReentrantLock updating = new ReentrantLock();
 

@@ -16,7 +16,7 @@ import java.util.UUID;
 
 /**
  * The UUID by which the nodes of a cluster recognize each other on the disks. The first node
- * creates the UUID and stores it in ZooKeeper. Because ZooKeeper stores the UUID, a node gets a
+ * creates the UUID and stores it in ZooKeeper. A node therefore gets a
  * different UUID if it uses other ZooKeeper servers, or if the servers have lost their data. The
  * methods of this class block.
  */

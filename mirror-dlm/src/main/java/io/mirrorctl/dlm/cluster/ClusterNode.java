@@ -54,7 +54,7 @@ public final class ClusterNode implements AutoCloseable {
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
   /**
-   * A listener for the node's events. The listener's methods are called on the node's event loop
+   * A listener for the node's events. Its methods are called on the node's event loop
    * and must not block.
    */
   public interface Listener {

@@ -74,7 +74,7 @@ final class ClusterRangeLock {
   /** The mode of the lock request in progress. */
   private Optional<LockMode> requested = Optional.empty();
 
-  /** The strongest mode that another node has requested and that this node is blocking. */
+  /** The strongest conflicting mode in which another node is waiting for the lock. */
   private Optional<LockMode> asked = Optional.empty();
 
   private int inside;

@@ -240,8 +240,7 @@ final class ClusterResyncPermitIssuer {
   }
 
   /**
-   * A granted permit to copy data between members. One thread at a time uses the permit. The permit
-   * must not be closed during a call to {@code announce}.
+   * A granted permit to copy data between members. It is used by one thread at a time, and must not be closed during a call to {@code announce}.
    */
   private final class Turn implements Permit {
     private final Kind kind;

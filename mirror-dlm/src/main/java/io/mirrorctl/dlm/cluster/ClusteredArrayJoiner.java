@@ -60,7 +60,7 @@ final class ClusteredArrayJoiner {
    */
   private static final String READ_POLICY = "clustered-1";
 
-  /** The time within which other nodes must reply: a member's timeout plus five seconds. */
+  /** The timeout for replies from other nodes: the I/O timeout of a member disk plus five seconds. */
   static final Duration ANSWER_LIMIT = Timeouts.PEER_RESPONSE;
 
   private static final SectorRange EVERYTHING = new SectorRange(0, Long.MAX_VALUE);

@@ -21,7 +21,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The procedure that recovers the state that dead nodes leave behind (docs/protocols/array.md,
+ * Recovers the state left behind by dead nodes (docs/protocols/array.md,
  * Deaths). A dead node can leave an incomplete change of members, and dirty bits in its bitmap
  * slot. Every surviving node attempts the takeover. The first survivor to acquire the array's
  * {@code token} lock performs the takeover, and the others find it already done. The survivor holds
@@ -32,7 +32,7 @@ final class DeadNodeTakeover {
   private static final System.Logger LOG = DlmLogger.of(DeadNodeTakeover.class);
 
   /**
-   * The delays between takeover attempts. The delays are short because clients wait for the
+   * The delays between takeover attempts. They are short because clients wait for the
    * takeover. A quick retry can also succeed, because a disk that failed during one attempt is out
    * of the array by the next.
    */

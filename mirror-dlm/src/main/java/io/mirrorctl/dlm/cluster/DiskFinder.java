@@ -36,7 +36,7 @@ public interface DiskFinder {
   record NotFound() implements Result {}
 
   /**
-   * The result that this node cannot find the disk and that further searching will not help. The
+   * This node cannot find the disk, and further searching will not help. The
    * disk must not be added to the array.
    */
   record Missing() implements Result {}

@@ -38,7 +38,7 @@ import java.util.concurrent.ConcurrentMap;
  */
 final class DiskPathFailureCheck {
   /**
-   * The refusal reason that a node gives if it is asked to fail a member that it can still reach.
+   * The reply to a probe request from a node that can still reach the member. It is sent as the reason of a refusal.
    */
   static final String REACHED = "reached";
 
@@ -80,13 +80,13 @@ final class DiskPathFailureCheck {
   }
 
   /**
-   * Returns whether this node asks if other nodes can reach a member before it fails that member.
+   * Returns whether path checking is enabled: before failing a member, this node asks whether other nodes can still reach it.
    */
   boolean areChecked() {
     return policy.leaves();
   }
 
-  /** Sets the listener. The listener is notified immediately if a path has already been lost. */
+  /** Sets the listener, which is notified immediately if a path has already been lost. */
   void listen(Listener next) {
     Optional<Loss> before;
     synchronized (lock) {
@@ -114,8 +114,7 @@ final class DiskPathFailureCheck {
   }
 
   /**
-   * Returns the members that {@link #probeSuspects} could not reach and that are still waiting for
-   * a change of the member set.
+   * Returns the members that {@link #probeSuspects} found unreachable and whose failure is still being processed.
    */
   Set<Integer> unreached() {
     return Set.copyOf(unreached.keySet());

@@ -52,8 +52,7 @@ final class DiskPathFailureDiagnoser {
   private boolean busy;
 
   /**
-   * The cached diagnosis of which nodes could still execute a request that fails now; see {@link
-   * Outlook}. Empty if there is no diagnosis. Guarded by this.
+   * The cached result of the last probe, which says whether and where a failed request can be retried. Empty if there is no diagnosis. Guarded by this.
    */
   private Optional<Outlook> known = Optional.empty();
 

@@ -29,7 +29,7 @@ final class DiskServerNodeFencer {
 
   /**
    * The number of consecutive ZooKeeper reads needed to refresh this node's view of the cluster.
-   * Two reads guarantee that the view includes every change that this node has seen so far.
+   * After two reads, the view is at least as recent as anything that this node has read from ZooKeeper before.
    */
   private static final int READS = 2;
 

@@ -23,7 +23,7 @@ import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 
 /**
- * A store that keeps the {@link InSyncDisksRecord} of one array in ZooKeeper. The store prevents
+ * A store that keeps the {@link InSyncDisksRecord} of one array in ZooKeeper. It prevents
  * the array from starting from stale disks.
  *
  * <p>A caller must either hold the array's token lock or be handling a message from the node that

@@ -95,9 +95,7 @@ record InSyncDisksRecord(
   }
 
   /**
-   * Returns whether starting the array from these disks would serve stale data. This record is
-   * ignored if all disks are present and every disk that it lists has a lower event count than the
-   * record. The record can be newer than all disks if a start of the array failed, or if the whole
+   * Returns whether starting the array from these disks would serve stale data. This record is ignored if no member is missing and its event count is higher than that of every listed disk. The record can be newer than all disks if a start of the array failed, or if the whole
    * array was restored from a backup. After a failed start or a full restore, no newer disk exists,
    * so the superblocks determine which disks are current.
    */
@@ -152,9 +150,7 @@ record InSyncDisksRecord(
   }
 
   /**
-   * Parses a record. Later releases may append further lines with the key {@code extension}. This
-   * release ignores unknown extensions. This release cannot keep unknown extensions up to date, and
-   * therefore omits them when replacing the record.
+   * Parses a record. Later releases may append further lines with the key {@code extension}. Unknown extensions are ignored, and are dropped when the record is replaced, because this release cannot keep them up to date.
    *
    * @throws IllegalArgumentException if the text is damaged or has an unknown version
    */

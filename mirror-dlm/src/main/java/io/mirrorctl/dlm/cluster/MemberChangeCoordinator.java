@@ -38,7 +38,7 @@ import java.util.function.Supplier;
  */
 final class MemberChangeCoordinator {
   /**
-   * The timeout for disk I/O during a change of members. The timeout equals the time limit for
+   * The timeout for disk I/O during a change of members. It equals the timeout for
    * replies from other nodes. Without it, a node with hung I/O could hold the lock that serializes
    * changes to the array (the token) indefinitely.
    */

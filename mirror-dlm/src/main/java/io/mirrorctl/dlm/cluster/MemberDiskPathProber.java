@@ -11,7 +11,7 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.Future;
 
 /**
- * A prober that tests the paths to members within a time limit. The prober abandons a request that
+ * Tests, with a timeout, whether this node can reach member disks. It abandons a request that
  * hangs, and sends no further request to that member until the hung request returns.
  *
  * <p>Threading: safe to call from any thread.

@@ -46,7 +46,7 @@ final class PendingTakeoverCounter {
     answer = purging || !waiting.isEmpty() ? -1 - count : count;
   }
 
-  /** Returns the count as defined by {@link io.mirrorctl.core.array.ClusterPort#deaths}. */
+  /** Returns the count, encoded as a negative number while a takeover is pending; see {@link io.mirrorctl.core.array.ClusterPort#deaths}. */
   long answer() {
     return answer;
   }

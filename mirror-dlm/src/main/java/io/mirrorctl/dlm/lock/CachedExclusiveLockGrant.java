@@ -199,8 +199,7 @@ final class CachedExclusiveLockGrant {
   }
 
   /**
-   * Returns what {@link #isReacquired} would return if the lock were granted in exclusive (EX) mode
-   * now.
+   * Returns whether an exclusive (EX) grant now would count as a quick reacquisition; see {@link #isReacquired}.
    */
   boolean wouldBeReacquired(LockRecord record, int now) {
     return isExclusive(record) ? again : isWithinReuseWindow(now);

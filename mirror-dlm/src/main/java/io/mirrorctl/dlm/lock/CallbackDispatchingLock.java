@@ -7,7 +7,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/** A lock of a {@link ApplicationLockspace}. */
+/** The wrapper through which an application uses a lock of an {@link ApplicationLockspace}. It runs callbacks outside the event loop. */
 final class CallbackDispatchingLock implements Lock {
   private final DefaultLockspace member;
   private final DefaultLock lock;

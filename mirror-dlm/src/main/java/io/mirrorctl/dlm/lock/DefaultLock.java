@@ -240,8 +240,7 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Sets whether this node is in the middle of giving up a lock that it has only been caching.
-   * Giving up a cached lock takes a commit, which lowers the mode in the lock record to the mode
+   * Sets whether this lock is being evicted from the node's lock cache. Eviction takes a commit, which lowers the mode in the lock record to the mode
    * that is actually in use.
    */
   void givesBack(boolean now) {
@@ -367,7 +366,7 @@ final class DefaultLock implements Lock {
   }
 
   /**
-   * Acts on the cached lock record if the record is up to date, for example by completing a granted
+   * Acts on the cached lock record if it is up to date, for example by completing a granted
    * request. If the cached record is outdated and this lock depends on it, this method rereads the
    * record first.
    */

@@ -12,9 +12,8 @@ import java.util.Set;
  * The cache of locks that this node keeps after their users have released them. The cache is used
  * only if caching was enabled ({@link Lockspace#keepLocks}). The record of a cached lock keeps
  * showing EX, so no other node can acquire the lock. If another node wants a cached lock, that node
- * queues as it would for any held lock. When another node queues, this node gives the lock back: it
- * updates the lock record to show the mode that is actually in use. This node also gives back a
- * cached lock that it has not acquired for some time.
+ * queues as it would for any held lock. When another node queues, this node evicts the lock from its cache: it
+ * updates the lock record to show the mode that is actually in use. This node also evicts a cached lock that it has not acquired for some time.
  */
 final class LockCache {
   /**
@@ -158,7 +157,7 @@ final class LockCache {
     }
   }
 
-  /** Gives back the cached locks that have not been used for a while. */
+  /** Releases the cached locks that have not been used for a while. */
   private void evictIdleLocks() {
     timer = Optional.empty();
     for (DefaultLock lock : List.copyOf(kept)) {

@@ -105,8 +105,7 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns the note (the data attached for other lock owners) that this node had in the lock
-   * record before it queued a probe request. A probe is a request that only tests whether the lock
+   * Returns this node's previous note (data for other lock owners), which is restored if its probe request is withdrawn. A probe is a request that only tests whether the lock
    * is in use.
    */
   Bytes noteBefore() {

@@ -14,9 +14,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A batch of lock operations that is retried until all are granted or one fails. The batch computes
- * its commit from the cached lock records. The batch recomputes the commit whenever it detects a
- * change in a record, the view or the connection.
+ * A batch of lock operations that is retried until all are granted or one fails. It computes its commit from the cached lock records, and recomputes it whenever a record, the view or the connection changes.
  */
 final class LockOperationBatch {
   /**

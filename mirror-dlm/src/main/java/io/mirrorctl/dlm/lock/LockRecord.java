@@ -5,7 +5,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The complete state of one lock resource. The state is stored as a single store entry, so that it
+ * The complete state of one lock resource. It is stored as a single store entry, so that it
  * changes atomically.
  *
  * @param generation the generation of the lockspace's view in which the record was written

@@ -19,7 +19,7 @@ import java.util.Set;
 
 /**
  * The background cleaner of lock records. If deletion was enabled ({@link Lockspace#removeUnused}),
- * the cleaner deletes records that carry no information. The cleaner also recreates a record if its
+ * the cleaner deletes records that carry no information. It also recreates a record if its
  * version is close to overflowing. Each record is cleaned by the member that used it last, after a
  * delay and in batches. Some members may have been unable to clean their records, so the member in
  * the first slot checks all records once.

@@ -21,7 +21,7 @@ import java.util.concurrent.CompletableFuture;
  */
 public interface Lockspace {
   /**
-   * The services that a lockspace needs. All of the services belong to the same session and the
+   * The services that a lockspace needs. They all belong to the same session and the
    * same incarnation of the node.
    */
   record Node(Store store, Loop loop, Env env, Standing standing) {}

@@ -19,7 +19,7 @@ final class LockspaceViewTracker {
   private boolean delivering;
 
   /**
-   * The version that the lockspace view had when this node cached the base of the grant numbers.
+   * The version of the lockspace view for which the cached grant number base is valid.
    * Grant numbers are computed from a base value, which changes only when the view changes.
    */
   private long numbersOf = UNKNOWN;

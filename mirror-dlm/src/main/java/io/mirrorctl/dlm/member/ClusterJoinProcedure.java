@@ -22,9 +22,8 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * The procedure by which a node joins the cluster. The procedure starts by opening a ZooKeeper
- * session, and ends when the node is in the view (the list of cluster members). The procedure
- * stores or inherits the cluster's settings, and waits until dead nodes can be removed. A single
+ * The procedure by which a node joins the cluster. It starts by opening a ZooKeeper
+ * session, and ends when the node is in the view (the list of cluster members). In between, it stores or inherits the cluster's settings, and waits until dead nodes can be removed. A single
  * commit adds the node to the view and creates the node's member and lease entries. {@link
  * MembershipStateMachine} handles all later steps.
  *

@@ -28,7 +28,7 @@ import java.util.function.Function;
 final class ClusterViewStore {
 
   /**
-   * The result of applying a change to a view.
+   * A proposed change to the view, which has not been committed yet.
    *
    * @param next the new view, or the same view if there is nothing to do
    * @param guards additional operations of the commit, which precede the operation on the view

@@ -253,7 +253,7 @@ final class ClusterViewTransitionRules {
         now, Set.of(), Set.of(), Optional.empty(), List.of(accusation), by + " cannot reach " + of);
   }
 
-  /** Records an operator's confirmation that the member can no longer write. */
+  /** Records a confirmation, for example from a fence agent or an operator, that the member can no longer write. */
   static ClusterView fenceConfirmed(ClusterView now, Incarnation who) {
     return now.member(who).map(m -> now.with(m.withFenceConfirmed())).orElse(now);
   }
@@ -302,8 +302,7 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns whether an unreachable cluster member, which can no longer renew its lease, has paused
-   * its I/O for good. The result is true if the member has confirmed its pause and has not been
+   * Returns whether an unreachable cluster member is known to have stopped its I/O. The member must be unable to renew its lease. The result is true if the member has confirmed its pause and has not been
    * told to resume since. In the SETTLE stage, even paused members write, so a member counts as
    * paused only once it has finished that stage.
    */
@@ -317,8 +316,7 @@ final class ClusterViewTransitionRules {
   }
 
   /**
-   * Returns whether the current membership change (regroup) is past its NEW_VIEW stage but has not
-   * reached SETTLE. During that interval, no member of the cluster performs I/O: each has either
+   * Returns whether the current membership change (regroup) has reached the NEW_VIEW stage but not SETTLE. During that interval, no member of the cluster performs I/O: each has either
    * paused or not yet started.
    */
   private static boolean reachedNewView(ClusterView view) {

@@ -43,9 +43,7 @@ final class DeathDetector {
    * write. Nodes without a fence agent skip the delay. Without a fence agent, the disk servers do
    * the fencing, and they block only the member's earlier incarnation.
    *
-   * <p>Nodes that run the first release of mirrorctl ignore the delay. A node of the first release
-   * also never confirms that its earlier incarnation has stopped writing. However, first-release
-   * nodes do trust other nodes that confirm that an incarnation has stopped writing.
+   * <p>Nodes that run the first release of mirrorctl ignore the delay. They never confirm that their own earlier incarnations have stopped writing, but they accept such confirmations from other nodes.
    */
   static final Duration OUTAGE_GRACE_PERIOD = Duration.ofSeconds(20);
 
@@ -79,7 +77,7 @@ final class DeathDetector {
     /** The agent has confirmed that the member can no longer write. */
     FENCED;
 
-    /** Returns whether the decision to call the fence agent is still open. */
+    /** Returns whether this node has yet to decide whether to call the fence agent. */
     boolean isUndecided() {
       return this == NOT_ASKED || this == GRACE_PERIOD;
     }

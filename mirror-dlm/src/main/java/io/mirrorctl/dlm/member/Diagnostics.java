@@ -8,7 +8,7 @@ import java.util.function.IntFunction;
 import java.util.function.Predicate;
 
 /**
- * A snapshot of what a membership is doing and waiting for.
+ * A diagnostic snapshot of this node's cluster membership, including its lease and the state of its peers.
  *
  * @param state the state of this node (new, joining, up, stopping, left or halted), with the reason
  * @param cause the cause of the regroup in progress, or of the last regroup
@@ -41,8 +41,7 @@ public record Diagnostics(
    * The state of one member.
    *
    * @param reached the last stage of the regroup that the member has passed; empty if none
-   * @param sinceRenewal the time since the member may last have renewed its lease, whether this
-   *     node saw the renewal or could have missed it
+   * @param sinceRenewal the time since the member last renewed its lease; a lower bound if this node may have missed a renewal
    * @param waiting what must happen before the member is removed from the view; empty for a live
    *     member
    * @param unfenced whether the removal is waiting for a confirmation from a fence agent or an

@@ -9,15 +9,13 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * This node's time-limited permission to perform I/O (docs/protocols/membership.md, The lease). The
- * lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. The lease
- * expires as soon as either the monotonic clock or the wall clock shows that this time has passed.
+ * lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. It expires as soon as either the monotonic clock or the wall clock shows that this time has passed.
  * A process that resumes after a long suspension therefore sees immediately that its lease has
  * expired. If the wall clock is set back to before the last renewal, the age of the lease is
  * unknown. A lease of unknown age is invalid until the next renewal.
  *
  * <p>Threading: one thread renews the lease, and any thread may check it without locking. The lease
- * gives no protection if the process pauses between checking the lease and making the system call.
- * The lease also gives no protection if the monotonic clock and the wall clock were both stopped.
+ * gives no protection if the process pauses between checking the lease and making the system call, or if both clocks were stopped.
  */
 public final class Lease {
   private final Ticker ticker;

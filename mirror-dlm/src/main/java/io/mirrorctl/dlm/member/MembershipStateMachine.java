@@ -20,7 +20,7 @@ import java.util.function.Function;
 import java.util.function.UnaryOperator;
 
 /**
- * The state machine of one incarnation of a node. The state machine reacts to changes of the view,
+ * The state machine of one incarnation of a node. It reacts to changes of the view,
  * the peers and the node's own lease, from the join until the incarnation ends. {@link
  * ClusterViewTransitionRules} contains the rules for regroups, and {@link MembershipOperations}
  * implements the operations that callers can request.
@@ -569,7 +569,7 @@ final class MembershipStateMachine {
   }
 
   /**
-   * Calls {@link MembershipSession#catchUp}. If the ZooKeeper servers are not responding, the
+   * Returns a future that completes when this node has seen all earlier cluster changes; see {@link MembershipSession#catchUp}. If the ZooKeeper servers are not responding, the
    * returned future completes immediately instead.
    */
   CompletableFuture<Void> catchUp() {

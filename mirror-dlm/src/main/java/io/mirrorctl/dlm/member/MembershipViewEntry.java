@@ -10,7 +10,7 @@ import java.util.Optional;
  * @param session the ID of the store session, by which a member recognizes its own entry
  * @param timeoutMillis the session timeout that the servers granted when the member joined
  * @param passed the last stage of the regroup that the member has completed
- * @param vouched whether an operator has confirmed that the member can no longer write
+ * @param vouched whether an operator, a fence agent or the node's next incarnation has confirmed that the member can no longer write
  */
 record MembershipViewEntry(
     Incarnation id,
@@ -24,7 +24,7 @@ record MembershipViewEntry(
   /** The state of a member with respect to regroups. */
   enum State {
     /**
-     * The member is joining. The member takes part in the current regroup, and enters the state
+     * The member is joining. It takes part in the current regroup, and enters the state
      * {@link #UP} when that regroup has finished.
      */
     JOINING,
@@ -36,8 +36,7 @@ record MembershipViewEntry(
      */
     STOPPING,
     /**
-     * The member confirmed that its I/O was paused and then became unreachable. The member cannot
-     * resume its I/O. The other nodes agree on a new view (regroup) without waiting for this
+     * The member confirmed that its I/O was paused and then became unreachable, so it cannot resume I/O. The other nodes agree on a new view (regroup) without waiting for this
      * member. The member remains in the view until it is declared dead.
      */
     QUIET,

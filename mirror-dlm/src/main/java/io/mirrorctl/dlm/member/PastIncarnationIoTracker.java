@@ -6,8 +6,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A tracker of a node's earlier incarnations in this process. The tracker records when each
- * incarnation's last I/O request completed. The node uses the tracker to confirm that an earlier
+ * Tracks whether a node's earlier incarnations in this process still have I/O in flight. The node uses the tracker to confirm that an earlier
  * incarnation no longer writes, so that no fence agent is needed. The tracker outlives
  * incarnations, but not the process.
  *

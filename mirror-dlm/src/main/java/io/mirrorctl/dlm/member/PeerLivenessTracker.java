@@ -14,9 +14,7 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
- * A tracker of the members' liveness as seen by this node. The tracker records when each member
- * last renewed its lease. The tracker also records which members can no longer renew their leases,
- * because they have lost their session or were ejected.
+ * A tracker of the members' liveness as seen by this node. It records when each member last renewed its lease, and which members can no longer do so because they have lost their session or were ejected.
  *
  * <p>This node sees a lease renewal only after the member has sent it, so it never overestimates
  * the age of a lease. While this node is connected to ZooKeeper, it sees every renewal; it can miss
@@ -228,8 +226,7 @@ final class PeerLivenessTracker {
   /**
    * Returns whether the given member may have been lost in an outage that also affected other
    * nodes. An outage is assumed if a second node, possibly this one, has missed lease renewals
-   * since the member last renewed its lease. An outage is also assumed if this node has not seen
-   * the member renew its lease since this node joined or reconnected.
+   * since the member last renewed its lease. An outage is also assumed if this node has seen no renewal from the member since joining or reconnecting.
    */
   boolean isOutage(Incarnation id) {
     PeerState dead = tracks.get(id);

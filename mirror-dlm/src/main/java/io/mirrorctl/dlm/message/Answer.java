@@ -44,8 +44,7 @@ public sealed interface Answer {
    */
   record Lost(MemberFailureReport losses) implements Answer {
     /**
-     * The answer of a departing node whose writes did not reach some member disks, without saying
-     * which. The node either does not know those disks or cannot report them.
+     * A departing node's report that its writes may have missed unspecified member disks. The node either does not know those disks or cannot report them.
      */
     public static final Lost UNKNOWN = new Lost(new MemberFailureReport(Bits256.NONE, true));
 

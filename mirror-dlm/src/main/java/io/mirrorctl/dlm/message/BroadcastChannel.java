@@ -12,8 +12,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
 /**
- * A channel for broadcasting messages among the members of a lockspace. The channel uses the
- * protocol of Linux's md-cluster, which is built on the locks {@code token}, {@code message} and
+ * A channel for broadcasting messages among the members of a lockspace. It uses the protocol of Linux's md-cluster, which is built on the locks {@code token}, {@code message} and
  * {@code ack} (docs/protocols/messages.md). Only the holder of the {@code token} lock may send.
  *
  * <p>Every member applies every message exactly once, in the same order, before the sender

@@ -15,7 +15,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The state that the sending and receiving sides of a node's channel share. The state is accessed
+ * The state that the sending and receiving sides of a node's channel share. It is accessed
  * only on the event loop.
  */
 final class BroadcastChannelState {

@@ -235,7 +235,7 @@ final class BroadcastDeliveryProcedure {
     }
   }
 
-  /** Handles a member that has left the lockspace. The member is identified by its slot. */
+  /** Called when the member in the given slot has left the lockspace. */
   void gone(int slot) {
     if (refusers.remove(slot) && refusers.isEmpty()) {
       Runnable next = whenGone.orElseThrow();

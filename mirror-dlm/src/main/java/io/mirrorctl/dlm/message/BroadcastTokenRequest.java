@@ -3,8 +3,7 @@ package io.mirrorctl.dlm.message;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A request by this node to use the {@code token} lock, which serializes senders. The request lasts
- * until the node releases the {@code token} lock.
+ * A request by this node to use the {@code token} lock, which serializes senders. It lasts until the node releases that lock.
  */
 sealed interface BroadcastTokenRequest
     permits BroadcastTokenRequest.Single,

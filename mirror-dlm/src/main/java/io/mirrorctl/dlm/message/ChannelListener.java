@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.message;
 
 /**
- * The callbacks of a broadcast channel. The channel uses these callbacks to deliver messages, to
+ * The callbacks that a broadcast channel uses to deliver messages, to
  * request a member's ejection and to halt this node. All callbacks run on the event loop. {@link
  * BroadcastChannelWiring} provides an implementation that forwards ejection and halt requests to
  * the cluster membership.

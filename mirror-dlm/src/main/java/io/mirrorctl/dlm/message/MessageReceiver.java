@@ -8,8 +8,7 @@ import java.util.List;
 /**
  * The receiving side of a broadcast channel. A sender announces a message by requesting the {@code
  * ack} lock in exclusive (EX) mode, which notifies this node. For each announcement, the receiver
- * reads the message, applies it completely, and answers. The receiver is always notified before the
- * sender could mistake its answer to the previous message for an answer to the new one.
+ * reads the message, applies it completely, and answers. Each answer carries the message's sequence number, so the sender cannot mistake an old answer for a new one.
  */
 final class MessageReceiver {
   private enum Stage {

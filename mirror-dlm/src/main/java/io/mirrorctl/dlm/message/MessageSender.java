@@ -21,9 +21,7 @@ import java.util.function.Consumer;
  *
  * <p>Normally, one commit both acquires the {@code token} lock and publishes the message. Another
  * sender may have died in the middle of a delivery, leaving a message that some members have not
- * answered. If a sender may have died while delivering, this node first checks whether it left a
- * message in the {@code message} lock. This node finishes delivering a dead sender's message before
- * it sends anything else. See docs/protocols/messages.md.
+ * answered. After a node has died, this node therefore checks the {@code message} lock for a partly delivered message, and finishes delivering it before sending anything else. See docs/protocols/messages.md.
  */
 final class MessageSender {
   private final BroadcastChannelState state;
@@ -126,8 +124,7 @@ final class MessageSender {
 
   /**
    * Handles the death of a lockspace member. The dead node may have been sending a message that has
-   * reached only some of the receivers. An interrupted message is impossible only if this node is
-   * certain that it holds the {@code token} lock, which every sender needs.
+   * reached only some of the receivers. This node can rule that out only if it holds the {@code token} lock itself, because every sender needs that lock.
    */
   void onMemberDeath() {
     if (joined && (!holds || releasingToken)) {

@@ -27,9 +27,9 @@ public class StoreException extends Exception {
     TOO_OLD(true),
     /** A local file that contains this node's user or keys cannot be used. */
     FILE_UNUSABLE(true),
-    /** See {@link OutcomeUnknownException}. */
+    /** A commit may or may not have been applied; see {@link OutcomeUnknownException}. */
     OUTCOME_UNKNOWN(false),
-    /** See {@link SessionLostException}. */
+    /** The session has ended; see {@link SessionLostException}. */
     SESSION_LOST(false),
     /** Any other failure. */
     OTHER(false);
