@@ -14,7 +14,7 @@ import java.util.UUID;
  * @param uuid the UUID of the array; the node searches the configured disks for the array's members
  * @param run whether to start the array even if members are missing; a starting node waits for the
  *     missing members first
- * @param readOnly whether to write nothing at all to the array's disks
+ * @param readOnly whether the array is read-only, so that not even metadata is written to its disks
  * @param coherent whether to serialize the requests of different nodes
  * @param requiresAllDisks whether an automatic start requires all members, even if the cluster can
  *     confirm that the available disks are current

@@ -22,8 +22,7 @@ import java.util.UUID;
 
 /**
  * The store for a cluster's targets. The targets are kept in records that all nodes share; see
- * docs/reference/formats.md. Any node may read the records. To change a target, a head must hold
- * the {@link TargetChangeLock}, unless no other head serves that target.
+ * docs/reference/formats.md. Any node may read the records. To change a target that other heads also serve, a head must hold the {@link TargetChangeLock}.
  */
 public final class ClusterTargetStore implements TargetStore {
   private static final String HEAD = "head";
@@ -202,7 +201,7 @@ public final class ClusterTargetStore implements TargetStore {
     return new OwnRecord(configured, name, "the configuration digests of a node");
   }
 
-  // The head of the targets without a mode
+  // The active head of the failover targets
 
   /**
    * Returns whether this node was the last node to serve the targets, and crashed or lost its lease
@@ -245,9 +244,9 @@ public final class ClusterTargetStore implements TargetStore {
     return node.standing().isGone(incarnation);
   }
 
-  // The heads of the targets with a mode
+  // The heads of the multi-head targets
 
-  /** Returns the entries that the heads last published. */
+  /** Returns the latest registration of each head. */
   IscsiHeadsSnapshot heads() throws IOException {
     var all = new ArrayList<IscsiHeadsSnapshot.Head>();
     for (String name : Await.answer(heads.names(), "listing the heads")) {

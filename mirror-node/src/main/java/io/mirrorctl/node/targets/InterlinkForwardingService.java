@@ -68,7 +68,7 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
    * Creates an interlink that has not been started.
    *
    * @param group the tag of this head's portal group, which is the node's number
-   * @param proxy the path to the master of any LUN
+   * @param proxy forwards SCSI commands to the master of a LUN
    */
   InterlinkForwardingService(
       Setup setup,

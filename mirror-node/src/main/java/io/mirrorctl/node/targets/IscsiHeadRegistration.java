@@ -14,15 +14,14 @@ import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * The information that a node publishes about itself to the other nodes with which it serves
- * targets; see docs/reference/formats.md, Records.
+ * The record in which an iSCSI head publishes its portals, arrays and sessions to the other heads; see docs/reference/formats.md, Records.
  *
  * @param group the tag of the node's portal group, which is the node's number
  * @param node the node's name
  * @param incarnation the node incarnation that this entry describes
  * @param portals the addresses at which initiators reach the node, as discovery reports them
  * @param interlink the address at which the other head connects to the node, if it has an interlink
- * @param arrays the UUIDs of the LUNs whose arrays the node is using
+ * @param arrays the UUIDs of the LUN arrays that are running on the node
  * @param sessions the initiator sessions at the node, by target
  */
 record IscsiHeadRegistration(

@@ -4,7 +4,7 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * One head's view of all heads, together with the entry that this head has published about itself.
+ * This node's list of the cluster's iSCSI heads. It also publishes this node's own registration.
  *
  * <p>Threading: safe to call from any thread, but only one thread at a time may publish.
  */
@@ -17,7 +17,7 @@ final class IscsiHeadRegistry {
   private Optional<IscsiHeadRegistration> published = Optional.empty();
 
   /**
-   * Creates an empty roster.
+   * Creates an empty registry.
    *
    * @param group the tag of this head's portal group
    */

@@ -90,14 +90,14 @@ record IscsiHeadsSnapshot(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Returns whether the given head is in reserve. A head is in reserve if it has no interlink
+   * Returns whether the given head has no interlink
    * because two other heads already form the linked pair.
    */
   boolean isInReserve(int group) {
     return linked().size() == 2 && !isLinked(group);
   }
 
-  /** Returns the sessions with a target across all heads. */
+  /** Returns a target's sessions on all heads. */
   List<TargetStatus.Session> sessions(String target) {
     return all.values().stream()
         .filter(Head::isUp)

@@ -8,8 +8,7 @@ import java.util.List;
 import java.util.function.Supplier;
 
 /**
- * The components of a head (a node that serves iSCSI targets), in dependency order. The components
- * start in dependency order and stop in the reverse order.
+ * The components of a head (a node that serves iSCSI targets), in dependency order. They start in this order and stop in reverse.
  *
  * <p>Threading: only one thread at a time may start and stop the components; any thread may query
  * their status.

@@ -15,12 +15,11 @@ public enum IscsiTargetMultipathMode {
    */
   @JsonProperty("active-active")
   ACTIVE_ACTIVE("active-active", AccessState.NON_OPTIMIZED),
-  /** All heads are advertised as equal to the master. */
+  /** All heads serve the LUN and report the ALUA state active/optimized. */
   @JsonProperty("active-active-balanced")
   BALANCED("active-active", AccessState.OPTIMIZED),
   /**
-   * The mode in which non-master heads report information about the LUN and let initiators reserve
-   * it.
+   * The heads other than the master are in the ALUA standby state: they accept inquiries and reservations, but no reads or writes.
    */
   @JsonProperty("active-standby")
   ACTIVE_STANDBY("active-standby", AccessState.STANDBY),

@@ -12,7 +12,7 @@ import java.util.OptionalInt;
 import java.util.UUID;
 
 /**
- * The logic that decides what a new LUN inherits from the label on its disks: the WWID, block
+ * Decides what a new LUN inherits from the label on its disks: the WWID, block
  * sizes, number and reservations. A label cannot show whether the disks were moved or copied. If
  * the label was written on another node, the operator must therefore give {@code --moved} or {@code
  * --copy}.

@@ -9,8 +9,7 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The component that keeps a LUN's on-disk label consistent with the LUN's record. This class also
- * stops the LUN from using an array if the array's label names another node as the owner. Using
+ * Keeps a LUN's on-disk label consistent with its record. It also stops the LUN from using an array whose label names another node as the owner. Using
  * another node's array would be unsafe, because this node does not know the reservations that
  * initiators made there.
  *
@@ -112,8 +111,7 @@ final class LunLabelUpdater {
   }
 
   /**
-   * A callback that makes a logical unit adopt a LUN record that is newer than the unit's current
-   * record.
+   * A callback that replaces a logical unit's LUN record with a newer one.
    */
   @FunctionalInterface
   interface NewerRecordHandler {
@@ -219,7 +217,7 @@ final class LunLabelUpdater {
   static void markUnmapped(LunLabelStore cards, TargetStore store, UUID array) throws IOException {
     Optional<LunLabelStore.LabelStorage> place = cards.of(array);
     if (place.isEmpty()) {
-      // The label cannot be written now, but its stored sequence number (lastCard) already marks it
+      // The label cannot be written now, but its stored sequence number already marks it
       // as obsolete.
       return;
     }

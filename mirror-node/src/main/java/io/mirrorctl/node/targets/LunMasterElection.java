@@ -16,7 +16,7 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * The component that ensures that each LUN has a master. The LUN record alone determines which head
+ * Ensures that each LUN has a master. The LUN record alone determines which head
  * is the master. A new master can be recorded only when two conditions hold. First, every head must
  * have finished the commands that it admitted under the old LUN record. Second, if a head has died,
  * a surviving head must have taken over its unfinished work.
@@ -27,7 +27,7 @@ final class LunMasterElection {
   private static final System.Logger LOG = System.getLogger(LunMasterElection.class.getName());
 
   /**
-   * How long a head must be available again before it takes back the master role for a LUN. A head
+   * How long a recovered head must stay available before it takes back the master role for a LUN. A head
    * takes the role back only if it is the preferred head, or if the current master has no
    * interlink.
    */
@@ -78,8 +78,7 @@ final class LunMasterElection {
   }
 
   /**
-   * Stops this head from automatically taking back the LUNs that currently have another master
-   * (failback). Failback is allowed again after this head's next outage. If this head is already
+   * Suppresses automatic failback, so that LUNs that currently have another master stay there. Failback is allowed again after this head's next outage. If this head is already
    * trying to become a master, this method waits for that attempt to finish.
    */
   void abstain() {
@@ -337,7 +336,7 @@ final class LunMasterElection {
   }
 
   /**
-   * Changes the head roles of a LUN.
+   * Changes the current or preferred master of a LUN.
    *
    * @return the reason why the change is not possible now; empty on success
    */

@@ -196,8 +196,7 @@ public final class MultiHeadTargetService implements Closeable {
   }
 
   /**
-   * Waits until a LUN is ready. The wait covers the short time in which the LUN's array may still
-   * need a takeover of a dead node's work.
+   * Waits until a LUN is ready. Its array can be briefly unavailable during the takeover from a dead node.
    */
   private void awaitReady(LogicalUnitFactory.Unit lun) throws IOException {
     long until = env.ticker().read() + TAKEOVER_TIMEOUT.toNanos();

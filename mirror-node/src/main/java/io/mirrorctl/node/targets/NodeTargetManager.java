@@ -21,8 +21,7 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The manager of the iSCSI targets of a node or its cluster. The manager determines when this node
- * serves each target. A failover target has no {@code IscsiTargetMultipathMode} and is served by
+ * Manages the iSCSI targets of a node or its cluster, and determines when this node serves each of them. A failover target has no {@code IscsiTargetMultipathMode} and is served by
  * one node (head) at a time. A standalone node is always the head of its own targets. A multi-head
  * target has a multipath mode and is served by several heads together.
  *
@@ -31,7 +30,7 @@ import org.jspecify.annotations.Nullable;
 public final class NodeTargetManager implements Closeable {
   private static final System.Logger LOG = System.getLogger(NodeTargetManager.class.getName());
 
-  /** The portal group tag of any node that is the only head of a target. */
+  /** The portal group tag of failover targets, which is the same on every node. */
   private static final int ONLY_GROUP = 1;
 
   private final LunArrayProvider arrays;
@@ -150,7 +149,7 @@ public final class NodeTargetManager implements Closeable {
    *
    * @param gates the manager of this incarnation's gates (the cluster locks that admit commands to
    *     LUNs)
-   * @param isHead returns whether, at the time of the call, no other node can be the head
+   * @param isHead returns whether this node is still certain to be the only active head
    */
   public void begin(
       IscsiHeadGroupMembership gates, ClusterTargetStore shared, BooleanSupplier isHead)

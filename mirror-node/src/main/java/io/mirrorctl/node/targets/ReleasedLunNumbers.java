@@ -75,7 +75,7 @@ record ReleasedLunNumbers(ImmutableList<Former> former) {
             .findFirst();
   }
 
-  /** Returns the number that the array had most recently. */
+  /** Returns the array's most recent LUN number. */
   OptionalInt of(UUID array) {
     return former.reversed().stream()
         .filter(one -> one.array().equals(array))

@@ -195,7 +195,7 @@ final class TargetChangeLock implements Closeable {
     var _ = Await.answer(lock.convert(mode), "ending a change of targets");
   }
 
-  /** Schedules the handling of a change for which another head is waiting. Called on the loop. */
+  /** Schedules a task that applies and acknowledges another head's change. Called on the lock manager's event loop. */
   private void scheduleAcknowledgement() {
     if (!releaseRequested.getAndSet(true)) {
       env.ioWhenPossible(this::applyAndAcknowledge);

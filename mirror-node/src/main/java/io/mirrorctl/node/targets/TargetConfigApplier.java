@@ -70,8 +70,7 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Stores this node's startup configuration of targets in the cluster. The entries come from the
-   * node's configuration file.
+   * Stores a digest of each configured target in the cluster, so that the heads can detect conflicting configuration files.
    */
   public void recordStart(ClusterTargetStore shared) throws IOException {
     if (!wanted.isEmpty()) {
@@ -113,8 +112,7 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Stops waiting to map configured LUNs that an operator's command has made obsolete, by mapping
-   * the same array or deleting the target.
+   * Drops a pending LUN if an operator has mapped its array or deleted its target.
    */
   public void changed(TargetChangeRequest change) {
     if (change instanceof TargetChangeRequest.Map map) {
@@ -204,7 +202,7 @@ public final class TargetConfigApplier {
       }
     }
     Map<TargetChangeRequest.Map, Integer> former = formerNumbers(one);
-    // Map the arrays that had a LUN number before first, because hosts already know those numbers.
+    // Start with the arrays that have a previous LUN number, because hosts already know those numbers.
     Set<TargetChangeRequest.Map> luns = new LinkedHashSet<>(former.keySet());
     luns.addAll(one.luns());
     for (TargetChangeRequest.Map map : luns) {

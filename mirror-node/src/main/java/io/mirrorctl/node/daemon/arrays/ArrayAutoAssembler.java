@@ -36,8 +36,7 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * The scanner that assembles the configured arrays. The scanner runs when the node starts and on
- * request. If the disks of an array are missing at startup, the scanner retries until they appear.
+ * Scans the disks and assembles the configured arrays, when the node starts and on request. If the disks of an array are missing at startup, it retries until they appear.
  * The first retry follows after 1 s, and the delay then grows to 4 s, and later to 10 s.
  *
  * <p>Disks can come up later than the node. The node therefore waits 30 s for missing disks, even

@@ -24,8 +24,7 @@ import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
 /**
- * A detector for array name conflicts in a cluster. A conflict exists if another node runs a
- * clustered array under a name that this node uses for a different array. If a client failed over
+ * A detector for array name conflicts in a cluster. A conflict exists if two nodes use the same name for different clustered arrays. If a client failed over
  * between two nodes with conflicting names, it would see different data. Each cluster node records
  * the arrays that it runs, so that the nodes can compare names (docs/reference/formats.md,
  * Records). Nodes of the first release do not record their arrays.

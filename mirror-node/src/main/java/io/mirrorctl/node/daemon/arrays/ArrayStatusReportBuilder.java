@@ -32,8 +32,7 @@ public final class ArrayStatusReportBuilder {
   /**
    * Returns the current details of an array.
    *
-   * @param gap a notice to include if the node's configuration is not sufficient to find the array
-   *     again in its current state
+   * @param gap a warning to include if the node could not find the array's current disks from its configuration after a restart
    */
   public static ArrayDetail detail(
       RunningArray array, SlotOwnerLookup slots, Optional<String> gap) {

@@ -22,8 +22,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 
 /**
- * The component that starts the automatic re-add for each array of a node. The component gives the
- * re-add access to the node's disks and failure records.
+ * Starts the automatic re-add of failed members for each array of a node, and gives it access to the node's disks and failure records.
  */
 public final class AutomaticReAddStarter {
   /**
@@ -91,8 +90,7 @@ public final class AutomaticReAddStarter {
     }
 
     /**
-     * Looks for a disk that the operator deliberately left out when starting the array. A disk that
-     * the assembly looked for but did not find was merely late, so it does not count as left out.
+     * Looks for a disk that the operator deliberately left out when starting the array. A disk does not count as left out if it was requested but was not available yet.
      */
     @Override
     public Optional<DiskId> findExcluded(DiskId disk) {

@@ -30,8 +30,7 @@ import java.util.function.Function;
  * The lock that determines which client has attached a clustered array. The lock is named {@code
  * attached} in the array's lockspace. While a client has the array attached, the node that serves
  * it holds the lock in protected write (PW) mode. Before switching to PW mode, a node acquires the
- * lock in exclusive (EX) mode. EX mode is granted only when the node that served the previous
- * client has released the lock or can no longer write. The lock's value block records the last
+ * lock in exclusive (EX) mode. EX mode is granted only when the previous client's node has released the lock or can no longer write. The lock's value block records the last
  * client: its ID (16 bytes), its name, and the sequence number of its claim on the array (8 bytes).
  * If a node dies while holding the lock in PW mode, the lockspace marks the value block as invalid.
  * An invalid value block is still used, because it contains the last value that the dead node
@@ -43,7 +42,7 @@ final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
 
   private final Lock lock;
 
-  /** The callback of the client that holds the lock. */
+  /** The callback that notifies the attached client when another node requests the lock. */
   @GuardedBy("this")
   private Optional<Runnable> wanted = Optional.empty();
 

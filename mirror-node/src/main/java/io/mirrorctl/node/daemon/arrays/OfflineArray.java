@@ -13,7 +13,7 @@ import java.util.OptionalLong;
  * @param last the array's last summary
  * @param shared whether the array is shared with other nodes
  * @param pathLost whether the array went offline because its disks were unreachable, rather than
- *     because the node's incarnation ended
+ *     because the node lost its cluster membership
  * @param sinceMillis the time at which the array went offline, on the environment's clock
  */
 public record OfflineArray(

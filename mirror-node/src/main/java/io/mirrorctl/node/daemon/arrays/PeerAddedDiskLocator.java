@@ -26,8 +26,7 @@ import java.util.UUID;
 import java.util.function.Supplier;
 
 /**
- * A locator that finds a disk on this node when another node is adding the disk to an array. The
- * node that adds the disk first announces it to this node. The locator tries three places: the
+ * Finds this node's path to a disk that another node is adding to an array. The other node announces the disk first. The locator tries three places: the
  * location that the operator specified, the name that the other node uses for the disk, and this
  * node's scan paths. A disk is identified by its device UUID. The other node repeats its request
  * while it is trying to add the disk, and the locator forgets the disk once the requests stop.
@@ -196,8 +195,7 @@ public final class PeerAddedDiskLocator {
   }
 
   /**
-   * Records the location of a disk that another node is adding to an array. The operator specifies
-   * the location.
+   * Records the operator-supplied location of a disk that another node is adding to an array.
    *
    * @throws ArrayException if no disk is being added, or the specified disk is not the disk being
    *     added

@@ -37,7 +37,7 @@ final class ReassemblyBackoff {
   }
 
   /**
-   * Schedules attempts for an array that was abandoned.
+   * Schedules reassembly attempts for an array that has gone offline.
    *
    * @param attempt makes one attempt, and returns whether no further attempt is needed
    */

@@ -21,9 +21,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * A recorder that saves the state that the node needs after a restart. The node uses the saved
- * state to find the current disks of its arrays. The recorder stores the disks' names, and reports
- * disks that the configuration does not cover. The recorder also stores which host has attached
+ * Saves the state that the node needs to find the current disks of its arrays after a restart. It stores the disks' names, and reports disks that the configuration does not cover. It also stores which host has attached
  * each array.
  *
  * <p>Threading: thread-safe. Files are read and written on background threads that {@code Env}
@@ -44,7 +42,7 @@ public final class RestartStateRecorder {
   private final Map<String, String> reportedGaps = new ConcurrentHashMap<>();
 
   /**
-   * The phaser that tracks pending writes. The phaser has one party for this recorder and one for
+   * Tracks pending writes, with one party for this recorder and one for
    * each pending write.
    */
   private final Phaser pendingWrites = new Phaser(1);

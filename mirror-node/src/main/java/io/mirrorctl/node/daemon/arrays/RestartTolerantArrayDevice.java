@@ -105,7 +105,7 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
     }
   }
 
-  /** The shared block ranges of one running instance of the array. */
+  /** A {@link SharedRanges} that delegates to the running array, and records adopted writes as unflushed. */
   private final class Ranges implements SharedRanges {
     private final RunningArray array;
     private final SharedRanges ranges;

@@ -49,14 +49,13 @@ public final class RunningArray {
   private final AtRiskMemberMonitor risks;
 
   /**
-   * The lock that a thread holds to change {@link #stopped}, or to open a disk and add the disk to
-   * the array.
+   * The lock that a thread holds to change {@link #stopped}, or to open a disk and add it to the array.
    */
   private final ReentrantLock changes = new ReentrantLock();
 
   private volatile boolean stopped;
 
-  /** Whether this node has abandoned the array. The array is stopped afterwards. */
+  /** Whether this node has lost access to the disks of a clustered array and must stop it. */
   private volatile boolean lost;
 
   private final AtomicReference<Optional<String>> namesake =
@@ -103,8 +102,7 @@ public final class RunningArray {
   }
 
   /**
-   * Returns how many times the array may have lost unflushed client writes. The result is 0 if this
-   * node has abandoned the array, because other nodes continue to use the array's disks.
+   * Returns how many times the array may have lost unflushed client writes. The result is 0 if this node has lost access to the disks, because other nodes continue to use them.
    */
   long losses() {
     return lost ? 0 : clients.losses();

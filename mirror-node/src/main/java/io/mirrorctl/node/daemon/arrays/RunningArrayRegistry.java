@@ -133,7 +133,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
     return running.containsKey(name);
   }
 
-  /** Returns whether the node has stopped assembling arrays. */
+  /** Returns whether the node is shutting down and therefore assembles no more arrays. */
   boolean hasEnded() {
     lock.lock();
     try {
@@ -159,7 +159,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
     return next.gap(array);
   }
 
-  /** Returns the member that is in use and has the given name in its array. */
+  /** Returns the open member disk with the given name. */
   public Optional<MeteredDisk> disk(String name) {
     return starter.disk(name);
   }
@@ -263,7 +263,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
    * Starts an array. The caller must hold the lock.
    *
    * @param asked the request as the operator made it
-   * @param now the part of the request that can be fulfilled now
+   * @param now the request, adjusted to the disks that are currently available
    * @param wanted the UUID of the array, if it is known
    */
   private RunningArray start(
@@ -314,8 +314,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Makes a started array available to operators and NBD clients. If the array cannot be made
-   * available, this method stops the array.
+   * Makes a started array available to operators and NBD clients, or stops it if that fails.
    */
   private RunningArray offer(
       NodeRequest.Assemble asked, boolean foundByUuid, Mirror mirror, List<String> notices) {
@@ -367,8 +366,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Handles an array that this node has abandoned. The array's export is removed until its disks
-   * respond again.
+   * Takes an array offline after this node has lost access to its disks. The export is removed until they respond again.
    */
   private void lost(RunningArray array, DiskPathLossReason why) {
     Optional<String> node =
@@ -600,9 +598,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
   }
 
   /**
-   * Withdraws the clustered arrays, which are no longer usable after the node has halted. The
-   * exports of the clustered arrays are removed until {@link #rejoined} restores the exports. When
-   * this method returns, all I/O on the clustered arrays has ended.
+   * Withdraws the clustered arrays, which are no longer usable after the node has halted. Their exports are removed until {@link #rejoined} restores them. When this method returns, all I/O on these arrays has ended.
    */
   @Override
   public void halted(String reason) {

@@ -25,8 +25,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A lookup that finds which node occupies each slot of an array. The lookup also finds the resyncs,
- * rebuilds and checks that other nodes are running.
+ * Finds which node occupies each bitmap slot of an array, and which resyncs, rebuilds and checks other nodes are running.
  *
  * @param self the name of this node
  */

@@ -20,8 +20,7 @@ final class UnflushedWriteTracker<T> {
   private long reported;
 
   /**
-   * The device whose count of write losses was read most recently, or null if there is none. The
-   * count itself is stored in {@code ofCounted}.
+   * The device that was last asked how often it has lost writes, or null if there is none. Its response is stored in {@link #ofCounted}.
    */
   private T counted;
 

@@ -23,8 +23,7 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * The commands that change an array. The commands change the disks, the number of disks, the size,
- * the bitmap, the logical block size and the checksums. A refused change leaves the array
+ * The commands that change an array's disks, number of disks, size, bitmap, logical block size and checksums. A refused change leaves the array
  * unchanged.
  *
  * <p>Threading: safe to call from any thread.
@@ -317,7 +316,7 @@ final class ArrayManagementCommands {
   }
 
   /**
-   * A callback that receives a disk. The callback takes ownership of the disk unless it throws an
+   * A callback that takes ownership of a disk, unless it throws an
    * exception.
    */
   private interface DiskConsumer {

@@ -14,8 +14,7 @@ import java.util.function.Predicate;
  * An analysis of which disks and servers would remain if this host stopped.
  *
  * <p>A server is on this host if the server uses one of the host's addresses. A container or
- * address translation can make a local server look remote. If none of the servers looks local, the
- * analysis therefore assumes that any one of their hosts could be the one that stops.
+ * address translation can make a local server look remote. If no server looks local, the analysis therefore assumes the worst case: that the host with the most working servers stops.
  *
  * @param isLocal whether a host name or address belongs to this host
  */

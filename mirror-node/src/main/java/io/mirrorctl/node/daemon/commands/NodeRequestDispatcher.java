@@ -44,7 +44,7 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * The dispatcher that executes the requests that clients send to this node.
+ * Executes the requests that clients send to this node.
  *
  * <p>Threading: any thread. Long-running requests hold no lock that other requests need.
  */
@@ -103,7 +103,7 @@ public final class NodeRequestDispatcher {
 
   /** Executes a request and returns the response. */
   @SuppressWarnings("unchecked")
-  public // The cast is safe, because answer() returns the response type that each request declares.
+  public // The cast is safe, because each case returns the response type that its request declares.
   <A> A serve(NodeRequest<A> request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     try (var _ = insight.begin(request)) {

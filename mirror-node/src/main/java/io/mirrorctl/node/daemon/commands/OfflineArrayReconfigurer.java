@@ -18,7 +18,7 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * The component that changes the settings for which an array must be stopped: the bitmap type and
+ * Changes the settings that require an array to be stopped: the bitmap type and
  * the logical block size. The bitmap type determines which nodes may use the array. Clients rely on
  * the logical block size. No other node uses the array during the change, and the array is
  * reassembled afterwards.

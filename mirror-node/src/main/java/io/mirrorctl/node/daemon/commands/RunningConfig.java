@@ -102,8 +102,7 @@ record RunningConfig(
 
   /**
    * Returns the configuration entry for an array. The {@code run} setting, which allows a start
-   * with missing disks, is copied from the existing configuration. Having started the array once
-   * with a missing disk does not mean that this is allowed for all later starts.
+   * with missing disks, is copied from the existing configuration. A single degraded start by an operator must not become a permanent setting.
    */
   private WantedArray wanted(NodeRequest.Assemble array, List<String> disks, Optional<UUID> uuid) {
     boolean run = configured(array.array()).filter(WantedArray::run).isPresent();

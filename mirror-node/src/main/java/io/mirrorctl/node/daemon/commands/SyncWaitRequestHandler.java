@@ -25,8 +25,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * The handler for requests that wait until a resync, rebuild or check has finished. The handler
- * reports progress during the wait.
+ * The handler for requests that wait until a resync, rebuild or check has finished. It reports progress during the wait.
  *
  * <p>Threading: any thread.
  */

@@ -122,8 +122,7 @@ public final class NodeClient {
   }
 
   /**
-   * Throws an exception if the control socket does not exist. The check runs before the request is
-   * encoded, because encoding takes a third of a command's run time.
+   * Throws an exception if the control socket does not exist. Checking first lets a command fail quickly, because encoding the request takes a third of its run time.
    */
   private void checkExists() throws CommandException {
     ControlSocket.checkLength(socket);

@@ -19,8 +19,7 @@ import java.util.UUID;
 import java.util.function.Predicate;
 
 /**
- * A selector that chooses the disks from which an array is started. This class also performs every
- * check that can reject the chosen disks. Disk names only tell the selector where to search. Names
+ * Chooses the disks from which an array is started, and performs every check that can reject them. Disk names only tell the selector where to search. Names
  * are unreliable, because they can change from boot to boot and the configuration may not list
  * replacement disks. The superblocks and the node's own records determine which disks are chosen.
  * The selector neither opens nor changes any disk, and gets all its information from one {@link
@@ -38,7 +37,7 @@ public final class AssemblyDiskSelector {
   private final DiskCatalog.Survey look;
 
   /**
-   * The array members found among the disks that the request names, whichever array they belong to.
+   * The requested disks that are members of any array.
    */
   private final ScannedDiskSet named;
 
@@ -153,8 +152,7 @@ public final class AssemblyDiskSelector {
   }
 
   /**
-   * Detects whether the disks of the requested array have been renamed. This method looks up the
-   * array that this node last ran with the same array name and disk names. If that array's disks
+   * Detects whether the disks of the requested array have been renamed. It looks up which array this node last ran under the requested name and from the requested disk names. If that array's disks
    * now have other names, the result is the array's UUID.
    */
   private Optional<UUID> moved() throws ArrayException {
@@ -430,9 +428,8 @@ public final class AssemblyDiskSelector {
   /**
    * Refuses to start the array if all selected disks had been marked as failed on this node. A
    * failed disk's own superblock does not show the failure, because nothing is written to a failed
-   * disk. A disk that failed on this node may nevertheless be current, if other nodes kept the
-   * array running on that disk alone. The superblock of a disk that became the only member records
-   * this change, and lists no other disk as missing.
+   * disk. A disk that failed on this node may nevertheless be up to date, if other nodes kept the
+   * array running on that disk alone. In that case, its superblock shows it as the only member and lists no other disk as missing.
    */
   private void refuseFailedMembers(UUID array) throws ArrayException {
     Optional<LastKnownDisks.Last> last = last(name, array).filter(of -> !of.holders().isEmpty());

@@ -72,7 +72,7 @@ public record DiskCatalog(
   }
 
   /**
-   * The probe results that one disk selection uses. The disks named in the request are read
+   * The probe results from which the disks for one assemble request are selected. The disks named in the request are read
    * immediately. Other sets of disks are read only when the selection first needs them, and at most
    * once. Lazy reading ensures that a complete array is not delayed by another array's unresponsive
    * disk.

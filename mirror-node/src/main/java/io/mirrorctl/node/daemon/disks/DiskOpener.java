@@ -32,12 +32,12 @@ public final class DiskOpener {
   private static final String HOST = HostName.local();
 
   /**
-   * The upper limit on a disk's minimum request size. The limit exists because the superblock and
+   * The largest minimum request size that a disk may have, because the superblock and
    * each bitmap page must be writable individually.
    */
   private static final int MAX_MIN_REQUEST_BYTES = 4096;
 
-  /** An instance for servers whose certificates are signed by authorities that Java trusts. */
+  /** An opener that verifies the certificates of NBD servers against Java's default trust store. */
   public static final DiskOpener DEFAULT = new DiskOpener(NbdClientTls.DEFAULT);
 
   private final NbdClientTls tls;
@@ -114,7 +114,7 @@ public final class DiskOpener {
   }
 
   /**
-   * Opens a member of a clustered array whose disks fence dead nodes. The disk must support
+   * Opens a member of a clustered array that uses storage fencing. The disk must support
    * persistent reservations or be exported by a disk server.
    */
   public BlockDevice openReserved(String disk, NodeIdentity self) throws IOException {

@@ -33,8 +33,7 @@ public final class DiskSearchPatterns {
   private static final Pattern SPECIAL = Pattern.compile("[*?\\[{\\\\]");
 
   /**
-   * The mask that extracts the file type from {@code st_mode}. The constant {@code BLOCK_DEVICE} is
-   * the file type of block devices.
+   * The mask that extracts the file type from {@code st_mode}. It is {@code S_IFMT} in C.
    */
   private static final int TYPE = 0xF000;
 

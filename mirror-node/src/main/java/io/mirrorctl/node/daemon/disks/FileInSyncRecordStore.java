@@ -21,7 +21,7 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A file store for this node's copies of the in-sync records. The store keeps one file per array,
+ * Stores this node's copies of the cluster's in-sync records, which list the up-to-date members of each array. It keeps one file per array,
  * next to the node's other state. A full or hung file system does not stop the array.
  */
 public final class FileInSyncRecordStore implements LocalInSyncRecordStore {

@@ -43,7 +43,7 @@ public final class MemberDiskScanner {
   private static final System.Logger LOG = System.getLogger(MemberDiskScanner.class.getName());
 
   /**
-   * The timeout for probing a disk, which equals the default time that arrays wait for their disks.
+   * The timeout for probing a disk, which equals the default disk timeout of an array.
    */
   private static final Duration PROBE_TIMEOUT = Duration.ofSeconds(30);
 
@@ -54,8 +54,7 @@ public final class MemberDiskScanner {
   private volatile List<String> remembered = List.of();
 
   /**
-   * The disks whose probe has timed out. Each of these disks occupies a thread until the disk
-   * responds.
+   * The disks whose probe has timed out. Each of these disks occupies a thread until it responds.
    */
   private final Set<String> unresponsive = ConcurrentHashMap.newKeySet();
 
@@ -84,7 +83,7 @@ public final class MemberDiskScanner {
   }
 
   /**
-   * A disk with a superblock that can be assembled.
+   * A disk that has a valid, supported md superblock.
    *
    * @param disk the path or URL of the disk
    * @param kind the type of the array's bitmap
@@ -165,13 +164,13 @@ public final class MemberDiskScanner {
 
   /** The result of probing one disk. */
   sealed interface ProbeResult {
-    /** Returns the disk's metadata, if it has a superblock that can be assembled. */
+    /** Returns the disk's metadata, if it has a valid, supported superblock. */
     default Optional<FoundMember> member() {
       return Optional.empty();
     }
 
     /**
-     * Returns a message that names the disk and explains why the disk is not a member of the
+     * Returns a message that names the disk and explains why it is not a member of the
      * requested array.
      */
     String whyNot();
@@ -281,8 +280,7 @@ public final class MemberDiskScanner {
   }
 
   /**
-   * Probes disks that were explicitly named as members. The caller decides whether to use a disk
-   * that has other content.
+   * Probes disks that were explicitly named as members. Unlike a scan, this does not exclude a disk that appears to have been reused for other data.
    */
   ImmutableList<ProbeResult> probeNamed(List<String> names) {
     return probe(names, false);

@@ -21,8 +21,7 @@ import java.util.UUID;
  * now missing.
  *
  * @param array the array's UUID
- * @param spares the disks that no superblock requires, which are listed so that the reassembly
- *     waits for them
+ * @param spares the spares for which the reassembly waits, although the superblocks do not require them
  */
 public record ReassemblyParameters(
     NodeRequest.Assemble request, UUID array, ImmutableSet<String> spares) {
@@ -37,8 +36,7 @@ public record ReassemblyParameters(
 
   /**
    * Returns a request to reassemble the array from the disks that are currently readable and still
-   * belong to it. An unreadable disk is omitted if the other disks' superblocks show that it is not
-   * expected to be present. This method blocks.
+   * belong to it. An unreadable disk is omitted if the superblocks of the other disks do not require it. This method blocks.
    *
    * @throws IOException if an unreadable disk is expected or was a spare; the message says why the
    *     disk cannot be read

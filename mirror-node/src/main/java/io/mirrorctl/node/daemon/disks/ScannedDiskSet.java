@@ -285,9 +285,7 @@ record ScannedDiskSet(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns whether the scan found more local disks than the array had when it last ran. An extra
-   * local disk is one that the array normally reaches through a disk server on this host, which has
-   * not started yet. If the node opened that disk directly, the disk server could no longer open
+   * Returns whether the scan found more local disks than the array had when it last ran. If so, the extra disk is normally exported by a disk server on this host, and that server has not started yet. If the node opened that disk directly, the disk server could no longer open
    * it.
    */
   private boolean includesServedDisk(List<String> noted) {

@@ -237,7 +237,7 @@ public final class NodeEventFactory {
     return new At(time, "").node(EventKind.NODE_STOPPING, node, "is shutting down");
   }
 
-  /** Returns an event that the monitor raises about the node that it watches. */
+  /** Returns an event that {@code mirrorctl monitor} itself generates about the monitored node. */
   public static NodeEvent ofMonitor(Instant time, EventKind kind, String message) {
     return new At(time, "").plain(kind, message);
   }

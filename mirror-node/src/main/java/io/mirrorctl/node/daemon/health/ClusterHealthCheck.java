@@ -21,7 +21,7 @@ import java.util.stream.Stream;
 record ClusterHealthCheck(
     String self, ClusterSnapshot cluster, List<OfflineNode> away, boolean hasSharedArrays) {
   /**
-   * Returns the new snapshot, extended by the nodes that the cluster is currently removing. While a
+   * Returns a copy of the new snapshot that still lists the nodes that are being removed from the cluster. While a
    * regroup (a membership change) pauses I/O, the unresponsive nodes from the previous snapshot are
    * kept in the result. Otherwise a dead node would be missing from reports during the regroup. The
    * node is removed from the view when the regroup starts, but is recorded as lost only when the

@@ -21,8 +21,7 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A tracker that follows each problem from its start to its end. The tracker records start times
- * and escalates planned work that takes too long. The tracker also logs the start and end of each
+ * Tracks each problem from its start to its end. It records start times and escalates planned work that takes too long. It also logs the start and end of each
  * problem, and publishes both as events.
  *
  * <p>Threading: any thread. Writing to the log can block, so {@link #announce} logs without holding

@@ -33,7 +33,7 @@ final class MemberDiskHealthCheck {
   private final Map<MeteredDisk, AsyncProbeResultCache<Inspection>> probes = new LinkedHashMap<>();
   private final Map<UUID, ErrorCount> errors = new HashMap<>();
 
-  /** The facts about a disk that are obtained through system calls, which can block. */
+  /** The result of the disk checks that run in the background because their system calls can block. */
   private record Inspection(Optional<String> fault, HostResourceStatus host) {}
 
   private record ErrorCount(long count, long changedMillis) {}

@@ -31,8 +31,7 @@ import java.util.concurrent.Future;
 import java.util.stream.Stream;
 
 /**
- * The health model of a node. The model computes the one list of problems that appears in all
- * status displays.
+ * Computes the list of a node's problems, which all status displays share.
  *
  * <p>Each query reads the state of the arrays from memory, so the effect of a command is visible
  * immediately. Checks that need a disk, a file system or ZooKeeper run in the background, in an
@@ -64,7 +63,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile Future<?> timer = CompletableFuture.completedFuture(null);
 
-  /** Creates the monitor. The monitor must be created before the node assembles any array. */
+  /** Creates the monitor. Call this before the node assembles any array. */
   public NodeHealthMonitor(
       NodeConfig config,
       Optional<ClusterMembership> membership,
@@ -147,7 +146,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
     timer = env.repeat("check the health of the node", INTERVAL, cycle::refresh);
   }
 
-  /** Sets the query for the problems of the host's attachments, which is run once a second. */
+  /** Sets the query that finds problems with this host's attached devices. It runs once a second. */
   public void watchAttachments(Await.Task<List<Problem>> query) {
     attachmentQuery = query;
   }
@@ -198,7 +197,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
     return cluster.latest();
   }
 
-  /** Returns the latest snapshot of the paths to the targets that several nodes serve. */
+  /** Returns the latest snapshot of the paths to multi-head iSCSI targets. */
   public List<TargetRegistry.HeadPath> iscsiPaths() {
     return targets.latest().paths();
   }

@@ -106,7 +106,7 @@ public final class RememberedArrays implements Closeable {
     this.env = env;
   }
 
-  /** Starts the recorded arrays, and follows changes of the records until this object is closed. */
+  /** Starts the recorded arrays, and applies later changes to the records until this object is closed. */
   public void start(BooleanSupplier cancelled) {
     reconcile(cancelled);
     poll = env.repeat("follow the remembered arrays", POLL_INTERVAL, () -> reconcile(() -> closed));

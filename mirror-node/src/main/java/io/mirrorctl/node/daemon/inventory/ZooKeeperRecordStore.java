@@ -29,7 +29,7 @@ final class ZooKeeperRecordStore implements NamedTextRecordStore {
   }
 
   /**
-   * Ensures that the node's current session reports changes. For each new session, the listener is
+   * Registers a change listener with the node's current ZooKeeper session, unless that has already been done. For each new session, the listener is
    * also called once, because changes may have been missed.
    */
   synchronized void watch(Runnable listener) throws IOException {

@@ -165,11 +165,11 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     end();
   }
 
-  /** The state and activity of this service for one incarnation of the node. */
+  /** One run of this service, which lasts for one period of the node's cluster membership. */
   private final class Term {
     private final ClusterNode node;
 
-    /** Completes when the service must stop working for this incarnation of the node. */
+    /** Completes when this term must end, because the node has halted or the service is closing. */
     private final CompletableFuture<Void> over = new CompletableFuture<>();
 
     /** Completes when this node knows which node serves the failover targets. */
@@ -214,7 +214,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
           jointBegun.join();
           serveWithFailover(gates);
         } catch (IOException e) {
-          // Report the failure immediately, because the targets with a mode continue to be served.
+          // Report the failure immediately, because the multi-head targets continue to be served.
           failed(e);
         } finally {
           joint.join();
@@ -239,8 +239,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
     }
 
     /**
-     * Waits for at most the given time, and returns whether the service must stop working for this
-     * incarnation of the node.
+     * Waits up to the given time for a stop request, and returns whether one has arrived.
      */
     private boolean awaitStop(Duration time) {
       try {
@@ -262,7 +261,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
       }
     }
 
-    // Targets with a mode
+    // Multi-head targets
 
     private void serveJointly(IscsiHeadGroupMembership gates) {
       try {
@@ -321,7 +320,7 @@ final class ClusterIscsiTargetService implements ClusterMembership.Tenant, Close
       }
     }
 
-    // Targets without a mode
+    // Failover targets
 
     private void serveWithFailover(IscsiHeadGroupMembership gates) throws IOException {
       Lock lock = gates.lockspace().lock("head");

@@ -36,7 +36,7 @@ import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The iSCSI front end of a node. The front end manages the node's targets and their portals. In a
+ * The iSCSI front end, which manages the node's targets and their portals. In a
  * cluster, it also manages the node's role as a head (a node that serves the cluster's targets).
  *
  * <p>Threading: safe to call from any thread once the front end is serving.

@@ -30,7 +30,7 @@ final class IscsiHeadEventReporter {
   /** The master of each LUN, keyed by array name. */
   private final Map<String, String> masters = new HashMap<>();
 
-  /** The peer head that the last interlink outage report named, if the outage is still ongoing. */
+  /** The peer whose interlink has been reported as down, or empty if no reported outage is ongoing. */
   private Optional<String> reportedDown = Optional.empty();
 
   /** The peer head that the interlink is expected to reach. */

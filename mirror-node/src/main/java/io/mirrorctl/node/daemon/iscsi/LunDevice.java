@@ -43,8 +43,7 @@ final class LunDevice extends RestartTolerantArrayDevice {
   private volatile boolean closed;
 
   /**
-   * Creates the device. Before the device starts to use an array, the array must satisfy the
-   * predicates {@code isFit} and {@code isWhole}. The predicates are not evaluated again while the
+   * Creates the device. Before the device starts to use an array, the array must satisfy both predicates. They are not evaluated again while the
    * array remains in use.
    *
    * @param isFit whether the LUN may use an array

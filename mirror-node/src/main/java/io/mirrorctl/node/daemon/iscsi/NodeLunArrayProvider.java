@@ -92,7 +92,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
         array.request().coherent());
   }
 
-  /** Returns whether the array is guaranteed to be safe from late I/O that a dead node started. */
+  /** Returns whether the takeover from all dead nodes is complete, so that none of their I/O can still reach the array. */
   private boolean isTakeoverComplete(RunningArray array) {
     if (membership.isEmpty() || array.shared().isEmpty()) {
       return true;

@@ -22,8 +22,7 @@ public final class InFlightRequests {
   private volatile int newer;
 
   /**
-   * The time at which the tracker started to count new requests in the current group (the newer
-   * generation). Guarded by this.
+   * The time at which the current generation of requests began. Guarded by this.
    */
   private long since;
 

@@ -16,7 +16,7 @@ import java.util.Set;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
- * A block device wrapper that counts and times requests. The wrapper forwards requests unchanged,
+ * A block device wrapper that counts and times requests. It forwards requests unchanged,
  * without taking a lock.
  */
 public class MeteredDevice implements BlockDevice {

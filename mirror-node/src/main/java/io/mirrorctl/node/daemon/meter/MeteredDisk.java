@@ -14,7 +14,7 @@ import java.util.OptionalLong;
 import java.util.function.Consumer;
 
 /**
- * A wrapper that counts and times the requests of a member disk. The wrapper has the same
+ * A wrapper that counts and times the requests of a member disk. It has the same
  * capabilities as the underlying disk.
  */
 public final class MeteredDisk extends MeteredDevice

@@ -65,7 +65,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
     this.env = env;
   }
 
-  /** Returns the record of the arrays that NBD clients may only read. */
+  /** Returns the guard that keeps NBD clients from writing to arrays that are iSCSI LUNs. */
   public LunNbdWriteGuard claims() {
     return claims;
   }

@@ -60,8 +60,7 @@ final class NbdIscsiExclusionLock implements ExportWriteAccessLock {
   private boolean isLun;
 
   /**
-   * Whether another node has requested the lock since this node requested it in concurrent write
-   * (CW) mode.
+   * Whether this node's concurrent write (CW) lock has blocked a request from another node.
    */
   @GuardedBy("state")
   private boolean blocksOthers;

@@ -16,7 +16,7 @@ public final class JavaCommandLine {
   public static final String SERIAL = "-XX:+UseSerialGC";
 
   /**
-   * The JVM options for a process that retains at most 32 MiB of write data. A small young
+   * The JVM options for a process that buffers at most 32 MiB of write data. A small young
    * generation works as well as a large one, because all objects except the write data live for
    * only one request.
    */

@@ -391,9 +391,7 @@ public final class NodeDaemon implements Closeable {
   }
 
   /**
-   * Terminates the node without leaving the cluster. The other nodes see the same effects as if the
-   * process had been killed. The disks of clustered arrays are also left as if the process had been
-   * killed. The node's I/O has ended when this method returns. This method stops the arrays that
+   * Terminates the node without leaving the cluster. To the other nodes, and on the disks of clustered arrays, it looks as if the process had been killed. The node's I/O has ended when this method returns. This method stops the arrays that
    * are not shared with other nodes.
    */
   public synchronized void kill() {

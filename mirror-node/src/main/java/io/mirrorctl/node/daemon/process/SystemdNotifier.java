@@ -22,8 +22,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 
 /**
- * A notifier that reports this process's state to the service manager that started the process. The
- * notifier uses the protocol of {@code sd_notify(3)}, which sends datagrams to the Unix socket that
+ * Reports the state of this process to the service manager that started it. It uses the protocol of {@code sd_notify(3)}, which sends datagrams to the Unix socket that
  * {@code $NOTIFY_SOCKET} names. The JDK has no Unix datagram sockets, so this class calls the C
  * library. A failure to notify the service manager is logged and otherwise ignored.
  *
@@ -106,7 +105,7 @@ public final class SystemdNotifier {
 
   /**
    * Extends the stop timeout periodically, until the returned future is cancelled. The service
-   * manager kills a stopping process unless the process keeps extending the timeout; see {@code
+   * manager kills a stopping process unless it keeps extending the timeout; see {@code
    * systemd.service(5)}.
    *
    * @param advancing returns whether the shutdown is making progress; checked before each

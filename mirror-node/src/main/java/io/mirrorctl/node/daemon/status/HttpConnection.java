@@ -36,7 +36,7 @@ final class HttpConnection {
   /** Whether the response is a stream. */
   private volatile boolean streaming;
 
-  /** The time at which sending of the response began. */
+  /** When the server began to send the response. */
   private volatile long sendingMillis = Long.MAX_VALUE;
 
   HttpConnection(Socket socket, Env env) {

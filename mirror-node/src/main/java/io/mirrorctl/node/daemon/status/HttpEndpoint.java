@@ -207,7 +207,7 @@ public final class HttpEndpoint implements Closeable {
 
   /**
    * Serves the status page and its event stream. A client that requests {@code /} and does not
-   * accept HTML gets the same response as in earlier releases.
+   * accept HTML gets a 404, as in earlier releases.
    */
   private static Optional<Page> statusPage(HttpRequest request, StatusPageFeed live) {
     return switch (request.path()) {

@@ -212,7 +212,7 @@ public final class Metric {
     return metric;
   }
 
-  /** The metrics of the requests that a {@link MeteredDevice} counts. */
+  /** The request metrics of a {@link MeteredDevice}. */
   static final class RequestMetrics {
     final Metric reads;
     final Metric readBytes;

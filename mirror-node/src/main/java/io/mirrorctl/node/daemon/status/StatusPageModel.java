@@ -17,7 +17,7 @@ import java.util.Optional;
  * which only that page reads. Times are milliseconds since 1970.
  *
  * @param node the name of this node
- * @param paths the paths to the targets that several nodes serve
+ * @param paths the paths to multi-head iSCSI targets
  * @param absent the arrays that should be running here but are not
  * @param events the recent events, newest first
  */

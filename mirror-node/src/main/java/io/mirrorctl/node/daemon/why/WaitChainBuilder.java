@@ -84,8 +84,7 @@ final class WaitChainBuilder {
   }
 
   /**
-   * Returns whether the report already lists a node-wide wait under one of the arrays. The
-   * node-wide wait is {@code waiter}, and the earlier report entry is {@code before}.
+   * Returns whether an earlier entry already lists the same node-wide wait under one of the arrays.
    */
   private static boolean isReportedForArray(BlockedOperation waiter, BlockedOperation before) {
     return !before.array().equals(waiter.array()) && isSame(waiter, before);
