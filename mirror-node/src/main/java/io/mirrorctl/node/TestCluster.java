@@ -173,7 +173,7 @@ public final class TestCluster implements AutoCloseable {
 
   /**
    * Pauses a node as SIGSTOP would. Until {@link #resume} is called, the node does nothing and
-   * calls to the node block. After the session timeout, the other nodes continue without the paused
+   * calls to it block. After the session timeout, the other nodes continue without the paused
    * node.
    */
   public void pause(String name) {

@@ -50,9 +50,7 @@ public final class ConnectionThreadPool<T> {
     void execute(T work);
 
     /**
-     * Returns whether a thread outside the pool should take over reading from the socket. The pool
-     * calls this method before it notifies the outside thread. The call runs on the pool thread
-     * that is currently reading from the socket.
+     * Returns whether a thread outside the pool should take over reading from the socket. The pool thread that holds the reader role calls this method before each read.
      */
     default boolean lendsRole() {
       return false;
@@ -65,7 +63,7 @@ public final class ConnectionThreadPool<T> {
      */
     default void lent() {}
 
-    /** Called when the current thread has finished its work and will not read further requests. */
+    /** Called when the current thread has finished its work and is about to become idle or exit instead of reading the next request. */
     default void relieved() {}
 
     /**
@@ -192,8 +190,7 @@ public final class ConnectionThreadPool<T> {
   }
 
   /**
-   * Runs a task that may block the calling thread forever. The pool can terminate without waiting
-   * for the task.
+   * Runs a task on the calling thread, but lets the pool terminate without waiting for it. Use this method for a task that may block forever.
    */
   public void apart(Runnable task) {
     stepAside(1);

@@ -20,8 +20,7 @@ public final class GatheringWriteBuffer implements Closeable {
   private static final int MAX_PARTS = 192;
 
   /**
-   * The number of data bytes at which the buffer stops accepting messages. The limit keeps a
-   * message from waiting long for the other messages.
+   * The number of data bytes at which the buffer stops accepting messages. The limit bounds the latency that batching adds to a message.
    */
   private static final long TARGET_DATA_BYTES = 1 << 20;
 
@@ -97,8 +96,7 @@ public final class GatheringWriteBuffer implements Closeable {
   }
 
   /**
-   * Appends the new bytes in the staging buffer to the list of buffers for the next write. The new
-   * bytes are those staged since the previous call, and they form a single entry in the list.
+   * Adds the bytes staged since the previous call to the next gathering write, as a single buffer.
    */
   private void closeStaged() {
     int end = staging.position();

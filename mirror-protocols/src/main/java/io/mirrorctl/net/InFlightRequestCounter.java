@@ -67,7 +67,7 @@ final class InFlightRequestCounter {
   }
 
   /**
-   * Records that a counted request was rejected, so that {@link #awaitAnswered} does not wait for
+   * Records that a counted request was rejected or answered, so that {@link #awaitAnswered} does not wait for
    * it.
    */
   void notDue() {

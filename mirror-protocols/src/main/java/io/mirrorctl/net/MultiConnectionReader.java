@@ -59,14 +59,12 @@ public final class MultiConnectionReader
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MICROSECONDS.toNanos(200);
 
   /**
-   * How often the reader helps threads that are blocked on a disk. To help a blocked thread,
-   * another thread delivers its I/O completions.
+   * The interval at which the watchdog delivers I/O completions on behalf of threads that are blocked on a disk.
    */
   private static final long HELP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /**
-   * How long the reader expects disks to block again after one has blocked while a batch was
-   * submitted. During this period, a thread that is about to submit a batch first wakes another
+   * The period after a blocked submission in which further submissions are expected to block too. During this period, a thread that is about to submit a batch first wakes another
    * thread to take over reading.
    */
   private static final long CAUTION_NANOS = TimeUnit.SECONDS.toNanos(1);
@@ -91,8 +89,7 @@ public final class MultiConnectionReader
     /** A thread of the shared reader is reading. */
     READING,
     /**
-     * The shared reader is still reading from the connection, and will then hand the connection
-     * back to its dedicated thread.
+     * The shared reader is still reading from the connection, and will then hand it back to its dedicated thread.
      */
     RECALLED
   }
@@ -271,7 +268,7 @@ public final class MultiConnectionReader
     }
 
     /**
-     * Hands the connection back to its own thread, if the shared reader is serving the connection.
+     * Hands the connection back to its own thread, if the shared reader is serving it.
      */
     void recall() {
       State before =

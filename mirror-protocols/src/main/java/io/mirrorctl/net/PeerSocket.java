@@ -61,13 +61,12 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private static final int MAX_RETRANSMISSIONS = 4;
 
   /**
-   * How often, counted in reads, the reader tries the socket immediately instead of first waiting
-   * for data. This interval matters when {@link #setWaitBeforeRead} is enabled.
+   * The interval, in reads, at which the reader ignores {@link #setWaitBeforeRead} and tries the socket without first waiting for data.
    */
   private static final int TRY_EVERY = 8;
 
   /**
-   * The threshold below which a wait for data is assumed to have found the data already there. A
+   * A wait shorter than this is taken to mean that the data had already arrived. A
    * thread that really goes to sleep takes longer than this to wake up.
    */
   private static final long IMMEDIATE_NANOS = 5_000;
@@ -77,8 +76,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private final Selector readable;
 
   /**
-   * The selector on which the writing thread waits. The selector is created when the writing thread
-   * first has to wait.
+   * The selector on which the writing thread waits. It is created on first use.
    */
   private volatile @Nullable Selector writable;
 
@@ -168,8 +166,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Sets whether the reading thread busy-polls the socket before the thread sleeps. The thread
-   * skips polling for a while after unsuccessful polls.
+   * Sets whether the reading thread busy-polls the socket before it sleeps. It skips polling for a while after unsuccessful polls.
    */
   void poll(boolean value) {
     polls = value;
@@ -401,8 +398,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * A heuristic that decides whether a reader briefly busy-polls its socket before the reader
-   * sleeps. Polling helps with a local client that waits for each reply, because the client's next
+   * A heuristic that decides whether a reader briefly busy-polls its socket before it sleeps. Polling helps with a local client that waits for each reply, because the client's next
    * request often arrives faster than a thread can wake up. Polling costs processor time, so after
    * each unsuccessful poll the reader skips polling for an increasing number of reads.
    *

@@ -1,8 +1,7 @@
 package io.mirrorctl.net;
 
 /**
- * A heuristic that detects whether a client keeps several requests in flight. The heuristic
- * observes how the requests arrive. A client that waits for each reply is best served by a single
+ * A heuristic that detects whether a client keeps several requests in flight, based on how they arrive. A client that waits for each reply is best served by a single
  * thread. Waking a second reader thread costs more than all the other work for a small request.
  *
  * <p>A wrong guess affects only performance: either too many threads are woken, or a request waits

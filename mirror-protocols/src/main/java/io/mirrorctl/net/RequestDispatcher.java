@@ -16,14 +16,13 @@ import org.jspecify.annotations.Nullable;
  * any order. Requests that have already arrived are started together in one {@link Batch}. A
  * request that has to block is executed by a thread of the {@link ConnectionThreadPool}.
  *
- * <p>A dispatcher ends by being either aborted or drained. The dispatcher is aborted (<em>cut</em>)
- * if the peer has disconnected, has violated the protocol or has timed out. An aborted dispatcher
+ * <p>A dispatcher ends by being either aborted or drained. The dispatcher is <em>aborted</em> if the peer has disconnected, has violated the protocol or has timed out. An aborted dispatcher
  * closes the socket, abandons the requests that have not started, and waits for the requests in
  * flight on a device. The dispatcher is <em>drained</em> if the peer asks to disconnect, or if the
  * resource that the peer uses is removed. Before a draining dispatcher ends, it completes and
  * answers every request that it has read.
  *
- * <p>Threading: {@link #serve} is called once. The {@code serve} method returns as soon as the
+ * <p>Threading: {@link #serve} is called once. It returns as soon as the
  * dispatcher no longer needs the calling thread, which may be before the dispatcher ends. The other
  * methods are thread-safe.
  *
@@ -61,15 +60,14 @@ public final class RequestDispatcher<Q, R>
     /**
      * Returns whether only part of a request has arrived, so that a later call to {@link #tryNext}
      * can read the rest. The rest of a partly received request must arrive within the time limit
-     * for one message ({@code stallLimit}).
+     * for one message.
      */
     default boolean awaitsRest() {
       return false;
     }
 
     /**
-     * Returns whether a partly received message is overdue at the given ticker time. The time limit
-     * is {@code stallLimit}, plus extra time for a large message.
+     * Returns whether a partly received message is overdue at the given ticker time. The time limit is the stall timeout, plus extra time for a large message.
      */
     boolean isStalled(long now);
 

@@ -49,7 +49,7 @@ final class TlsRecordChannel implements ByteChannel {
   // State of the flushing thread.
   private ByteBuffer sending = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
 
-  /** Guards the {@code leaving} buffer. No thread holds this lock when it waits for the peer. */
+  /** Guards {@link #leaving}. No thread holds this lock when it waits for the peer. */
   private final ReentrantLock lock = new ReentrantLock();
 
   /** The outgoing data that is waiting until the previous buffer has been sent. */
@@ -190,8 +190,7 @@ final class TlsRecordChannel implements ByteChannel {
   }
 
   /**
-   * Moves newly written data into the send buffer, and returns whether there is any data to send.
-   * Data is new if it was written after the previous call.
+   * Moves the data written since the previous call into the send buffer, and returns whether there is any.
    */
   private boolean swapBuffers() {
     lock.lock();

@@ -40,8 +40,7 @@ final class CacheCommands {
   }
 
   /**
-   * Handles PRE-FETCH by returning the status GOOD. For PRE-FETCH, GOOD means that the cache has no
-   * room for the blocks. A mirror has no cache.
+   * Handles PRE-FETCH by returning the status GOOD. For this command, GOOD means that the blocks did not fit into the cache, which is accurate because a mirror has no cache.
    */
   private static ScsiResult fetch(ScsiTask task) {
     return ScsiResult.GOOD;

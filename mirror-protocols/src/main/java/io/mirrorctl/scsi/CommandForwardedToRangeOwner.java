@@ -8,7 +8,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A command that this head forwards to another head, because the other head holds the locks on the
- * command's block ranges. The code calls this kind of forwarded command a visit. If the other head
+ * command's block ranges. If the other head
  * does not complete the command, this head executes the command itself. The range locks ensure that
  * the local execution starts only after any unfinished work on the other head.
  */

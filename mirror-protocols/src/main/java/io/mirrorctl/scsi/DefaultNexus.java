@@ -35,7 +35,7 @@ final class DefaultNexus implements Nexus {
     /** A session of another head; see {@link ForwardedInitiatorSession}. */
     GUEST,
     /**
-     * A session that belongs to another head and has already written through this head. Those
+     * A session of another head that has forwarded writes to this head before. Those
      * earlier writes arrived through a previous {@link ForwardedInitiatorSession}, which no longer
      * exists.
      */

@@ -219,7 +219,7 @@ final class ExtendedCopy {
     data.putShort(8, (short) ExtendedCopyParameters.MAX_UNITS)
         .putShort(10, (short) ExtendedCopyParameters.MAX_SEGMENTS);
     data.putInt(12, ExtendedCopyParameters.MAX_BYTES);
-    // Maximum segment length Maximum number of concurrent copies
+    // The maximum segment length, followed by the maximum number of concurrent copies.
     data.putInt(16, 0xffff * task.unit().blockSize());
     data.putShort(34, (short) ExtendedCopyResults.MAX_RESULTS)
         .put(36, (byte) ExtendedCopyResults.MAX_RESULTS);

@@ -4,7 +4,7 @@ import java.io.Closeable;
 import java.util.UUID;
 
 /**
- * A session that belongs to another head and whose commands this head executes. The other head
+ * An initiator session on another head (iSCSI node), which forwards the session's commands to this head for execution. The other head
  * reports unit attentions to the initiator. This head checks the forwarded commands only against
  * the LUN records.
  *

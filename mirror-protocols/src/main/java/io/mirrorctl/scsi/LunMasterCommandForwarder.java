@@ -64,8 +64,7 @@ public interface LunMasterCommandForwarder {
 
     /**
      * Returns whether the command is forwarded to the head that is believed to own its {@linkplain
-     * io.mirrorctl.core.block.SharedRanges block ranges}. The code calls this kind of forwarded
-     * command a visit. The command's result is null if the receiving head does not own the ranges,
+     * io.mirrorctl.core.block.SharedRanges block ranges}. The command's result is null if the receiving head does not own the ranges,
      * or if the command does not succeed.
      */
     default boolean isVisit() {

@@ -37,9 +37,7 @@ final class LunNexusState {
   private final LostWriteReporter lost;
 
   /**
-   * How many of the device's losses of unflushed writes the initiator is certain to have learned
-   * about. The target assumes that the initiator has received a report of lost writes once the
-   * initiator sends its next flush.
+   * The number of write-loss events that the initiator is known to have been notified of. A notification counts as received once the initiator sends its next flush.
    */
   private volatile long known;
 

@@ -40,9 +40,7 @@ public interface Nexus extends Closeable {
   }
 
   /**
-   * Aborts all commands that this nexus has sent to a unit. This method implements ABORT TASK SET.
-   * The method also implements CLEAR TASK SET, because each nexus has its own task set. The method
-   * does not wait, and it does not affect commands that are accepted later.
+   * Aborts all commands that this nexus has sent to a unit. This implements both ABORT TASK SET and CLEAR TASK SET, which are equivalent because each nexus has its own task set. The call does not wait, and it does not affect commands that are accepted later.
    *
    * @return the commands being aborted, or empty if there is no such unit
    */

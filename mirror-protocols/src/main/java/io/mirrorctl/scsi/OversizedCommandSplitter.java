@@ -19,8 +19,7 @@ import org.jspecify.annotations.Nullable;
  */
 final class OversizedCommandSplitter implements ScsiCommand {
   /**
-   * The size of each piece of a split command. The size limits the command's memory use. The size
-   * also limits how long the command can delay a change to the LUN record.
+   * The size of each piece of a split command. It limits both the command's memory use and how long the command can delay a change to the LUN record.
    */
   static final int PIECE_BYTES = 4 << 20;
 

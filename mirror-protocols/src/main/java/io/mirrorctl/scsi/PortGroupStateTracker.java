@@ -22,8 +22,7 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A tracker of the port group states that a unit has reported to its initiators. Initiators are
- * notified of every state change. A command is refused if the state of its port group does not
- * allow the command.
+ * notified of every state change. A command is refused if the state of its port group does not allow it.
  *
  * <p>Threading: thread-safe.
  */
@@ -124,8 +123,7 @@ final class PortGroupStateTracker {
   }
 
   /**
-   * Refuses a command if the current state of the port group does not allow the command. The port
-   * group is the group that contains the given target port.
+   * Refuses a command that is not allowed in the current ALUA state of the given port's group.
    */
   void check(
       LunRecord record, ScsiCommandDefinition opcode, TargetPort port, UnitAttentions attentions)

@@ -18,7 +18,7 @@ import java.util.Deque;
 import java.util.List;
 
 /**
- * The thin provisioning commands. These commands deallocate unneeded blocks and report which blocks
+ * The thin provisioning commands, which deallocate unneeded blocks and report which blocks
  * are allocated.
  */
 final class ProvisioningCommands {

@@ -25,8 +25,7 @@ public interface ScsiCommand {
     boolean mayBegin();
 
     /**
-     * Returns the time in nanoseconds until the initiator may stop waiting for the command. The
-     * result assumes that the initiator sends nothing further. The result is zero or negative if
+     * Returns the time in nanoseconds for which the initiator is certain to keep waiting for the command, even if nothing more is heard from it. The result is zero or negative if
      * the initiator may already have stopped waiting.
      */
     long countsFor();
@@ -70,11 +69,9 @@ public interface ScsiCommand {
   long piece();
 
   /**
-   * Returns the command for the next piece of a long transfer that has been split into pieces. The
-   * next piece is returned only if the current one has ended with GOOD status. The initiator sees
+   * Returns the command for the next piece of a split transfer. Call this method only after the current piece has ended with GOOD status. The initiator sees
    * all pieces as one command. The caller must either execute the returned command or {@linkplain
-   * #abort abort the current one}. Newer overlapping writes are blocked until the caller executes
-   * the returned command or aborts the current one.
+   * #abort abort the current one}. Newer overlapping writes are blocked until it does.
    *
    * @return null if no data remains, which is the case for nearly every command
    */

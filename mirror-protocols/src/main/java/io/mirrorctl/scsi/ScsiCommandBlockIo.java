@@ -55,8 +55,7 @@ final class ScsiCommandBlockIo {
 
   /**
    * Executes a long command piece by piece. Between two pieces, the command can be aborted or the
-   * LUN record can change. The remaining pieces may be refused after an abort or after a change to
-   * the LUN record.
+   * LUN record can change. In either case, the remaining pieces may be refused.
    *
    * @param longest the maximum size of a piece, chosen so that a piece completes within a second
    */

@@ -14,8 +14,7 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An entry in the table of SCSI commands. The entry describes everything that the target must know
- * about a command before running the command. An entry does not change once the table has been
+ * An entry in the table of SCSI commands, which describes everything that the target must know about a command before running it. An entry does not change once the table has been
  * built.
  */
 final class ScsiCommandDefinition {
@@ -240,7 +239,7 @@ final class ScsiCommandDefinition {
   }
 
   /**
-   * Returns whether the command's blocks are listed in the command's data instead of the CDB; see
+   * Returns whether the command's blocks are listed in its data instead of the CDB; see
    * {@link #listing}.
    */
   boolean lists() {

@@ -12,8 +12,7 @@ import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
- * The SCSI commands that report a disk's health. The node monitors the health of a mirror, so the
- * unit always reports no defects, no logs and a successful self-test.
+ * The SCSI commands that report a disk's health. The unit always reports no defects, no logs and a successful self-test, because the node monitors the member disks itself.
  */
 final class ScsiDiagnostics {
   static final List<ScsiCommandDefinition> COMMANDS =

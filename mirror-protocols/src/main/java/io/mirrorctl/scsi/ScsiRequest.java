@@ -14,7 +14,7 @@ import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A decoded SCSI request. The request consists of the command, the addressed unit, and the blocks
+ * A decoded SCSI request: the command, the addressed unit, and the blocks
  * that the CDB specifies.
  */
 sealed class ScsiRequest permits ScsiTask {

@@ -26,9 +26,7 @@ import org.jspecify.annotations.Nullable;
  * request and its data, and checks whether the LUN record allows the command. {@link
  * ScsiTaskDispatcher} executes the task.
  *
- * <p>A running task first registers with its {@link TaskSet}, so that an abort can wait for the
- * task. The task then registers with the {@link LunRecordAccessor}, so that a change to the LUN
- * record can wait for the task. The task removes both registrations before its result is reported.
+ * <p>A running task first registers with its {@link TaskSet}, so that an abort can wait for it, and then with the {@link LunRecordAccessor}, so that a change to the LUN record can wait for it. It removes both registrations before its result is reported.
  */
 final class ScsiTask extends ScsiRequest {
   private static final byte READ_16 = (byte) 0x88;
@@ -314,7 +312,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Unlocks the LUN record, so that the record can change. After this call, the command must do
+   * Unlocks the LUN record, so that it can change. After this call, the command must do
    * nothing that depends on the record.
    */
   void leave() {
@@ -371,8 +369,7 @@ final class ScsiTask extends ScsiRequest {
   // ---- overlapping long writes
 
   /**
-   * Returns whether the command can proceed without waiting for an overlapping long write. A long
-   * write is a write that is executed in several pieces.
+   * Returns whether the command can proceed without waiting for an overlapping write that is being executed in several pieces.
    */
   boolean hasTurn() {
     return refusal != null
@@ -413,7 +410,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Activates the task, and returns whether the task may run. The task stays active until {@link
+   * Activates the task, and returns whether it may run. It stays active until {@link
    * #pause} or {@link #end}.
    */
   boolean begin(@Nullable ByteBuffer given, Caller by) {
@@ -426,8 +423,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether the command may still modify the logical unit. A command makes this check after
-   * its last wait.
+   * Returns whether the command may still modify the logical unit. The command calls this method just before it writes, when it no longer has to wait for anything.
    */
   boolean mayChange() {
     return !state.isAborted() && hasTurn() && caller().mayBegin();

@@ -147,8 +147,7 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Returns the forwarder that sends commands to the master head. Every forwarded task has a
-   * forwarder.
+   * Returns the forwarder that sends commands to the master head. It exists whenever a task has to be forwarded.
    */
   private LunMasterCommandForwarder masterPath() {
     return requireNonNull(task.unit().groups().proxy());
@@ -196,8 +195,7 @@ final class ScsiTaskDispatcher implements ScsiCommand {
   }
 
   /**
-   * Returns whether the command was forwarded by a head to which this head may also have forwarded
-   * writes. When two heads forward writes to each other, a forwarded command could deadlock if it
+   * Returns whether waiting could deadlock, because the command came from another head that may also be executing writes for this one. When two heads forward writes to each other, a forwarded command could deadlock if it
    * waited for a long (multi-piece) write. The deadlock would be the following cycle:
    *
    * <ol>

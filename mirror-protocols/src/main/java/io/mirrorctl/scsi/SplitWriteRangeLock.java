@@ -89,8 +89,7 @@ final class SplitWriteRangeLock {
   }
 
   /**
-   * Registers a write that is about to be forwarded to the master. A write that runs in several
-   * pieces (a long write) and overlaps this one must wait until {@link #endForward} is called.
+   * Registers a write that is about to be forwarded to the master. Any overlapping split write must wait until {@link #endForward} is called.
    *
    * @return false if a long write blocks the write
    */

@@ -161,9 +161,7 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Returns whether every port group that the initiator wants optimized is already active. This
-   * check matters because a host suspends all I/O to the disk until SET TARGET PORT GROUPS has
-   * completed.
+   * Returns whether every port group that the initiator wants optimized is already active. If so, the command succeeds instead of returning BUSY, because a host suspends all I/O to the disk until SET TARGET PORT GROUPS has completed.
    */
   private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> wanted) {
     return now.stream()

@@ -9,7 +9,7 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A watchdog that terminates a node if the node takes too long to leave the cluster. The other
+ * A watchdog that terminates a node that takes too long to leave the cluster. The other
  * nodes treat a terminated node as dead, wait for its lease to expire, and take over its unfinished
  * work.
  */

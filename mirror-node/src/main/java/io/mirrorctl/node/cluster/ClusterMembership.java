@@ -44,8 +44,7 @@ public final class ClusterMembership implements Closeable {
   private static final Duration QUERY_TIMEOUT = Duration.ofSeconds(5);
 
   /**
-   * A component that uses the cluster. The component is notified, on a single thread, when the
-   * membership is lost and when the membership is regained.
+   * A component that uses the cluster. It is notified, on a single thread, when the node loses or regains its membership.
    */
   public interface Tenant {
     /**
@@ -175,7 +174,7 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns the error message for a failed startup if the first incarnation has ended. Must be
+   * Returns the error message for a failed startup if the node has already lost its membership, or empty otherwise. Must be
    * called before {@link #startAutoRejoin}.
    */
   public Optional<String> startupFailure() {

@@ -22,7 +22,7 @@ import java.util.Set;
 import java.util.function.UnaryOperator;
 
 /**
- * A recorder that stores when each node left the cluster and whether the node died. Operators need
+ * A recorder that stores when each node left the cluster and whether it died. Operators need
  * the departure times and causes. The record also keeps the node's number reserved, because the
  * node may just be restarting. The methods block. A failure to record a departure is harmless.
  * Without a record, the node's number is merely reassigned sooner, and the node is not reported as
@@ -46,7 +46,7 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
       Set<Integer> keepers = Sets.difference(roll.nodes(), roll.unaware());
       if (keepers.stream().min(Integer::compare).equals(Optional.of(own))) {
         update(seen -> seen.withLost(number, clock.millis()));
-        // This method and ejected() both write and then read, so at least one of the two sees the
+        // Recording a death and recording an ejection both write and then read, so at least one of the two sees the
         // other's write.
         if (Await.answer(store.read(ejection(dead)), TIMEOUT, WHAT).isPresent()) {
           var _ = clearLost(number);
@@ -86,8 +86,7 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
   }
 
   /**
-   * Stops expecting a dead node to return. The result is false if the cluster was not expecting the
-   * node to return.
+   * Stops expecting a dead node to return. Returns false if the node was not marked as lost.
    */
   boolean clearLost(int number) throws IOException {
     boolean lost = seen(store).isLost(number);

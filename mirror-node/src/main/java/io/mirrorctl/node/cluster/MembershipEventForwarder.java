@@ -16,8 +16,7 @@ import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
 /**
- * The listener for one incarnation of the node. The listener forwards the incarnation's events in
- * the order in which they occurred.
+ * A listener that forwards the cluster events of one incarnation (period of membership) of this node, in the order in which they occurred.
  */
 final class MembershipEventForwarder implements ClusterNode.Listener {
   private static final Set<HaltCode> EXPULSION_CODES =

@@ -22,7 +22,7 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * The component that starts the successive incarnations of this node. This class also keeps the
+ * The component that joins and rejoins the cluster; each join starts a new incarnation of this node. It also keeps the
  * node's number and the names of all nodes from one incarnation to the next. The caller that
  * obtains an incarnation is responsible for ending it.
  *

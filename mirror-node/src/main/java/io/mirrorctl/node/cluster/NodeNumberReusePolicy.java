@@ -70,7 +70,7 @@ record NodeNumberReusePolicy(
   }
 
   /**
-   * Returns the best node number to reassign. This method chooses the eligible number whose node
+   * Returns the reassignable number whose node
    * has been offline longest.
    */
   Optional<Integer> longestOffline() {

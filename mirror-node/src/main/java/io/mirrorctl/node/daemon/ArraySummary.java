@@ -36,7 +36,7 @@ public record ArraySummary(
   private static final ImmutableSet<String> OUT_OF_USE =
       ImmutableSet.of("failed", "halted", "path-lost");
 
-  /** Returns the summary of a configured array when the node knows only the array's name. */
+  /** Returns the summary of a configured array that has not started yet, so that only its name is known. */
   public static ArraySummary waiting(String name) {
     return new ArraySummary(
         name,

@@ -184,8 +184,7 @@ public record NodeConfig(
   }
 
   /**
-   * Returns a copy of this configuration with the given startup arrays. The node assembles the
-   * startup arrays before it starts serving.
+   * Returns a copy with the arrays that the node assembles before it starts serving.
    */
   public NodeConfig withArrays(NodeRequest.Assemble... wanted) {
     return changed(draft -> draft.arrays = List.of(wanted));

@@ -81,7 +81,7 @@ public sealed interface NodeRequest<A> {
       return new Assemble(array, disks, run, value, force, coherent);
     }
 
-    /** Returns a copy that sets whether checks that protect data are overridden. */
+    /** Returns a copy with the given force option, which overrides the safety checks of the assembly. */
     public Assemble withForce(boolean value) {
       return new Assemble(array, disks, run, readOnly, value, coherent);
     }

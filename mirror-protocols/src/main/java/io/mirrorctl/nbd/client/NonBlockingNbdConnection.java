@@ -23,7 +23,7 @@ import java.util.Queue;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A connection to an attached array. The owner drives the connection from an event loop. Unlike
+ * An NBD client connection to an attached array, which its owner drives from an event loop. Unlike
  * {@link NbdDevice}, this class has no thread and never reconnects. After a method has thrown an
  * exception, the owner may only close the connection.
  *
@@ -176,8 +176,7 @@ public final class NonBlockingNbdConnection implements Closeable {
   }
 
   /**
-   * Checks that the server is still responding. The code that drives this connection calls this
-   * method several times per second.
+   * Checks that the server is still responding. The event loop calls this method several times per second.
    *
    * @throws DeviceException of kind TIMEOUT if a request is overdue, or GONE if the host is down
    */

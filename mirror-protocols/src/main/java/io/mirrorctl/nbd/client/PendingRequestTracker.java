@@ -44,8 +44,7 @@ final class PendingRequestTracker {
   private boolean ended;
 
   /**
-   * Whether the reader thread is waiting without a time limit. A new request must wake a waiting
-   * reader thread, so that the thread can enforce the request's timeout.
+   * Whether the reader thread is waiting without a time limit. If so, a new request must wake the thread so that it can enforce the request's timeout.
    */
   @GuardedBy("lock")
   private boolean readerSleeping;
@@ -126,7 +125,7 @@ final class PendingRequestTracker {
   }
 
   /**
-   * Removes the next request from the send queue, marks the request as in flight, and returns it.
+   * Removes the next request from the send queue, marks it as in flight, and returns it.
    * Returns null if the queue is empty or the in-flight limit has been reached. The caller must
    * call {@link #completeForbidden} afterwards.
    *

@@ -18,8 +18,7 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The link between an NBD device and its server. The link maintains a session and reconnects when
- * the session is lost. The link also decides whether to resend or fail the requests that were in
+ * The link between an NBD device and its server. It maintains a session, reconnects when the session is lost, and decides whether to resend or fail the requests that were in
  * flight.
  *
  * <p>If a session is lost before acknowledged writes have been flushed, the server may have lost
@@ -275,8 +274,7 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Returns the storage ID that the server reported in the last session. The ID is known to come
-   * from the correct server.
+   * Returns the storage ID that the server reported in the last session. A session that fails the disk identity check does not update the ID.
    */
   Optional<UUID> storage() {
     synchronized (this) {
@@ -519,8 +517,7 @@ final class ReconnectingServerLink {
       connectingIsOver();
       setup.owed().markDelivered(next.refused());
       if (setup.owed().any() && !closing) {
-        // After this session sent the server its list of nodes to fence, another node was added to
-        // the list.
+        // Another node was added to the list of nodes to fence after this session had sent it.
         next.abort(new DeviceException(IoFailure.CLOSED, "not used"));
         return false;
       }
@@ -548,8 +545,7 @@ final class ReconnectingServerLink {
   }
 
   /**
-   * Fails the queued requests if the retry limit has just expired. Returns true if this call
-   * detected that the retry limit has expired.
+   * Fails the queued requests if the retry limit has just expired. Returns true only for the call that first detects the expiry.
    */
   @GuardedBy("this")
   private boolean failIfRetryLimitExpired() {

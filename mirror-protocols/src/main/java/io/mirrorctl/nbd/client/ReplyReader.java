@@ -14,8 +14,7 @@ import java.nio.ByteBuffer;
  * A parser that decodes a server's stream of replies and validates every field.
  *
  * <p>Input may arrive in pieces of any size. Completed replies are reported to {@link Requests}.
- * The parser checks every length field against the request before using the length. The parser
- * never allocates memory based on a length field. After an exception the stream is unusable.
+ * The parser validates every length field against the request before using it, and never allocates memory based on one. After an exception the stream is unusable.
  *
  * <p>Threading: confined to one thread.
  */

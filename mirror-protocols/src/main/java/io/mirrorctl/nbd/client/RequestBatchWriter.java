@@ -9,7 +9,7 @@ import java.util.function.Supplier;
  * An encoder that writes requests to a socket in batches. Headers, small payloads and heap payloads
  * are copied into one buffer, and large direct payloads are sent without copying.
  *
- * <p>Threading: the owner ensures that one thread at a time uses the stream. Any thread may call
+ * <p>Threading: the owner ensures that one thread at a time uses the writer. Any thread may call
  * {@link #sending}.
  */
 final class RequestBatchWriter {

@@ -7,7 +7,7 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * A check that asks a disk server whether the server would find its disk again after a restart. NBD
+ * A check that asks a disk server whether it would find its disk again after a restart. NBD
  * allows options only during the handshake, so each query needs its own connection. The result is
  * cached for a few seconds.
  *
@@ -35,8 +35,7 @@ final class ServerDiskPathStabilityCheck {
   }
 
   /**
-   * Returns the last known problem with the path that the server uses to open its disk, if there is
-   * a problem. This method queries only mirrorctl disk servers, never other NBD servers.
+   * Returns the last known problem, if any, with the path by which the server opens its disk. This method queries only mirrorctl disk servers, never other NBD servers.
    */
   synchronized Optional<String> check() throws IOException {
     NbdStatus status = link.status();
@@ -67,8 +66,7 @@ final class ServerDiskPathStabilityCheck {
   }
 
   /**
-   * Returns the disk server's report about the host that it runs on. The server sent the report
-   * during the last check.
+   * Returns the report about its host that the disk server sent during the last check.
    */
   String hostReport() {
     return hostReport;

@@ -9,10 +9,7 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * The grace period during which an attached array stays reserved for a host that has disconnected.
- * The disconnected host may be failing over to another node. A claim is the record of which host
- * has attached the array. Another host can attach the array after the previous host has been
- * disconnected for one minute, as observed by this node. The record of which host has attached the
- * array must not change during that minute. Each node measures the grace period itself, so nodes
+ * The disconnected host may be failing over to another node. Another host can attach the array once this node has seen the previous host stay disconnected for one minute. The minute restarts whenever the claim (the record of which host has attached the array) changes. Each node measures the grace period itself, so nodes
  * never need to compare their clocks.
  *
  * <p>Time is counted in timer ticks. If this node stalls, the stall counts as at most two ticks,
@@ -34,8 +31,7 @@ final class AttachGracePeriod {
   private ExclusiveClientAttachLock.Claim seen = ExclusiveClientAttachLock.Claim.NONE;
 
   /**
-   * The time left in the grace period, in nanoseconds. The grace period applies to the client that
-   * was last seen to hold the array exclusively (the latest attach claim).
+   * The time left in the grace period, in nanoseconds. It applies to the holder of the most recently observed claim.
    */
   @GuardedBy("this")
   private long left;

@@ -39,7 +39,7 @@ final class AttachedClient {
   @GuardedBy("this")
   private DiskClientIdentity.@Nullable Attached present;
 
-  /** Whether a thread is acquiring the shared lock. */
+  /** Whether a thread is acquiring the attach lock. */
   @GuardedBy("this")
   private boolean taking;
 
@@ -133,7 +133,7 @@ final class AttachedClient {
   }
 
   /**
-   * Returns the name of the connected host. If the connected host is dead, its sessions are
+   * Returns the name of the connected host. The call also starts a probe: if the host is dead, its sessions are
    * terminated a few seconds after this call.
    */
   synchronized Optional<String> connected(Env env) {

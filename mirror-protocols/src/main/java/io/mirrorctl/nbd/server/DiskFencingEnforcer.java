@@ -91,8 +91,7 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Loads the stored fences. A node therefore stays fenced even if an earlier server of this disk
-   * fenced it.
+   * Loads the stored fences, so that a fenced node stays fenced across restarts of the disk server.
    *
    * @param file the state file, which is created when the first node connects
    * @param storage the storage ID, which stays the same as long as no written data has been lost
@@ -335,8 +334,7 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Returns whether a new anonymous client is known to be a different client from the one that is
-   * already writing. A writer that was still active after the anonymous client connected cannot be
+   * Returns whether a new anonymous client is known not to be the existing writer reconnecting. A writer that was still active after the anonymous client connected cannot be
    * the same client. The {@code arrival} parameter is the time at which the anonymous client
    * connected.
    */
@@ -349,8 +347,7 @@ public final class DiskFencingEnforcer {
   }
 
   /**
-   * Returns whether the disk is reserved for cluster nodes. The disk is reserved if nodes are using
-   * it now, or if nodes have used it and may return at any time.
+   * Returns whether the disk is reserved for cluster nodes. It is reserved while nodes use it. Unless anonymous writers are allowed, it stays reserved afterwards, because the nodes may return at any time.
    */
   @GuardedBy("this")
   private boolean isReservedForNodes() {

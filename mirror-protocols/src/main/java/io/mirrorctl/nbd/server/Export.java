@@ -278,8 +278,7 @@ final class Export {
   }
 
   /**
-   * Returns the sessions that are still running although their clients may have disconnected. A
-   * client may have disconnected if its connection has not been seen open after the given time.
+   * Returns the running sessions whose client may have disconnected, because the session is ending or its connection has not been seen open since the given time.
    */
   private static List<NbdTransmissionSession> leaving(List<NbdTransmissionSession> all, long time)
       throws InterruptedException {
@@ -322,8 +321,7 @@ final class Export {
   }
 
   /**
-   * Ends sessions. Requests that have already been received are completed as far as the drain time
-   * allows.
+   * Ends sessions. Requests that have already been received may complete until the drain timeout expires.
    */
   static void endAll(List<NbdTransmissionSession> all, Duration drain) throws InterruptedException {
     if (all.isEmpty()) {

@@ -124,7 +124,7 @@ public final class NbdExports {
 
   /**
    * Returns the connected host that has attached the given export, if any. If the host turns out to
-   * be dead, the server closes the host's sessions a few seconds after this call.
+   * be dead, the server closes its sessions a few seconds after this call.
    */
   public Optional<String> connectedHost(String name, Env env) {
     Export export = byName.get(name);

@@ -38,9 +38,7 @@ public final class NbdServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(NbdServer.class.getName());
 
   /**
-   * The maximum number of connections that can wait for a refusal message at the same time.
-   * Connections are refused when the server is at its connection limit. If this many connections
-   * are already waiting, the server closes a new connection without a message.
+   * The maximum number of excess connections that the server keeps open only to report that its connection limit is reached. Any further connection is closed without a message.
    */
   private static final int MAX_CONCURRENT_REFUSALS = 16;
 
@@ -234,7 +232,7 @@ public final class NbdServer implements Closeable {
   }
 
   /**
-   * Stops the server. The server stops accepting connections, waits up to {@link
+   * Shuts the server down. It stops accepting connections, waits up to {@link
    * NbdServerConfig#drainLimit} for requests in flight, and then closes every connection. When this
    * method returns, the devices are no longer in use. The exports are not changed.
    */

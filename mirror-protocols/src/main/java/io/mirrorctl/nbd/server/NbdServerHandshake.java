@@ -39,8 +39,7 @@ final class NbdServerHandshake {
   private static final int MAX_OPTION_BYTES = 32 << 10;
 
   /**
-   * The largest option, in bytes, that the server still reads and discards when it is too long to
-   * process. If an option is even longer, the server treats it as an attack or as invalid data and
+   * The maximum number of bytes that the server discards to skip an oversized option. If an option is even longer, the server treats it as an attack or as invalid data and
    * closes the connection.
    */
   private static final int MAX_SKIPPED_BYTES = 1 << 20;
@@ -387,8 +386,7 @@ final class NbdServerHandshake {
    * Returns whether the server may offer multiple connections to a client with write access. A disk
    * server does not offer multiple connections to an anonymous client, because it cannot tell which
    * connections belong to that client. Nodes of earlier releases are an exception: they are
-   * anonymous, but never open more than one connection. The server must keep offering multiple
-   * connections to nodes of earlier releases, because they would otherwise refuse to reconnect.
+   * anonymous, but never open more than one connection. Those nodes would refuse to reconnect if the server stopped offering multiple connections.
    */
   private boolean mayOfferMultiConn(boolean allocation) {
     boolean likeReleasedNode = headers.haveChunks() && allocation && !unlikeReleasedNode;

@@ -95,7 +95,7 @@ final class OptionDataReader {
     return new DiskClientIdentity.Single(id, writes > 0, writes == 2, string());
   }
 
-  /** Reads a session ID, which identifies one session that a device on the client opened. */
+  /** Reads a session ID, which consists of the UUID of the client's device and a sequence number. */
   SessionId session() throws Malformed {
     require(SessionId.BYTES, "a session");
     return new SessionId(new UUID(data.getLong(), data.getLong()), data.getLong());

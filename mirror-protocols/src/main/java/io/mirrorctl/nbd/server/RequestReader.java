@@ -14,7 +14,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A reader that decodes requests from a client's stream. If a request is rejected because of its
- * header, the reader allocates no memory for the request. The reader skips the rejected payload, so
+ * header, the reader allocates no memory for it and skips its payload, so
  * that the stream stays synchronized.
  *
  * <p>Threading: used by one thread at a time. The reader blocks as long as the connection or the
@@ -22,8 +22,7 @@ import org.jspecify.annotations.Nullable;
  */
 final class RequestReader {
   /**
-   * The factor that limits how much payload the server reads and discards when it rejects a write.
-   * The limit is this factor times the maximum request size.
+   * The largest payload that the server skips when it rejects a write, as a multiple of the maximum request size.
    */
   private static final int MAX_SKIP_FACTOR = 4;
 
@@ -94,8 +93,7 @@ final class RequestReader {
 
   /**
    * Returns whether the buffer holds the beginning of a request and has room for the rest, so that
-   * {@link #tryNext} can read the request later. If the result is true, this method starts the
-   * stall timer. The stall timer limits how long the client may take to send the rest of the
+   * {@link #tryNext} can read the request later. If the result is true, this method starts the stall timer, which limits how long the client may take to send the rest of the
    * request.
    */
   boolean awaitsRest() {

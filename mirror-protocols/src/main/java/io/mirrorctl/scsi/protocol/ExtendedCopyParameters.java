@@ -29,8 +29,7 @@ public record ExtendedCopyParameters(
   private static final int SEGMENT_BYTES = 28;
 
   /**
-   * The placeholder for a logical unit that cannot be identified, because the parameter list uses a
-   * designator type that this target does not use.
+   * The placeholder for a logical unit that the parameter list identifies with an unsupported type of designator.
    */
   private static final long NO_UNIT = 0;
 

@@ -8,8 +8,7 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * A barrier that counts the running SCSI commands of a logical unit. The barrier blocks new
- * commands during a change to the unit's {@link LunRecord}.
+ * A barrier that counts the running SCSI commands of a logical unit and blocks new ones during a change to the unit's {@link LunRecord}.
  *
  * <p>Threading: safe to call from any thread, but only one thread at a time may close the barrier.
  */
@@ -103,8 +102,7 @@ final class CommandQuiesceGate {
 
   /**
    * Waits until no command is running or the drain timeout expires. New commands are admitted
-   * during the wait. Commands were blocked while {@link #close} waited in vain, so this pause lets
-   * them run for just as long before the next attempt.
+   * during the wait. After {@link #close} has timed out, this pause gives the commands that it held up time to run before the next attempt.
    */
   void pauseBeforeRetry() throws InterruptedException {
     boolean _ = awaitEmpty();

@@ -6,7 +6,7 @@ import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
 /**
- * The gate that coordinates the heads that serve a LUN; see docs/protocols/heads.md. The gate
+ * The lock that coordinates the nodes (heads) that serve a LUN; see docs/protocols/heads.md. The gate
  * decides when a head may check commands against its {@link LunRecordReplica}, and when the head
  * may change the LUN record. Deadlines refer to the environment's ticker.
  *
@@ -37,7 +37,7 @@ public interface LunAdmissionGate {
 
   /**
    * Acquires the exclusive right to change the LUN record. Returns false if the deadline passes
-   * while another head still holds the right to change the record.
+   * while another head still holds it.
    */
   boolean takeTurn(long deadline) throws IOException, InterruptedException;
 

@@ -19,8 +19,7 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A PERSISTENT RESERVE OUT request. The request computes a unit's new reservations from its current
- * reservations.
+ * A PERSISTENT RESERVE OUT request, which computes a unit's new reservations from its current ones.
  *
  * @param who the requesting registrant
  * @param others the same initiator at the other target ports, if it registers with all ports
