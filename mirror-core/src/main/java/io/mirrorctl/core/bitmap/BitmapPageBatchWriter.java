@@ -28,8 +28,7 @@ import java.util.function.BooleanSupplier;
  * method {@link #await} releases the lock while it waits. A separate thread writes the batches
  * without holding the lock, so interrupting a waiting thread does not stop a batch.
  *
- * <p>Failure: the pages of a failed batch stay dirty. The pages of a failed batch are written again
- * in the next batch that a caller waits for. A failure is reported only to the callers that were
+ * <p>Failure: the pages of a failed batch stay dirty, and are written again in the next batch that a caller waits for. A failure is reported only to the callers that were
  * already waiting when the batch began.
  */
 final class BitmapPageBatchWriter {
@@ -290,8 +289,7 @@ final class BitmapPageBatchWriter {
 
   /**
    * Writes batches of bitmap pages, and then starts the data writes that were waiting for the last
-   * batch. Starting a data write can block this thread, so doing that earlier could delay the next
-   * batch of bitmap pages.
+   * batch. This thread starts data writes only after the last batch, because starting one can block and would delay the remaining batches.
    */
   private void run() {
     try {

@@ -86,7 +86,7 @@ final class BitmapSlotBits {
 
   /**
    * Sets the given bits in one 64-bit word of the bitmap, ignoring any that lie past the last
-   * chunk. Returns those of the given bits that belong to existing chunks.
+   * chunk. Returns the given mask without the ignored bits.
    */
   long merge(int word, long ones) {
     long valid = ones & validBits(word);

@@ -54,8 +54,7 @@ final class BitmapWaitQueue {
   }
 
   /**
-   * Handles a failed write of bitmap pages. All data writes leave this queue and wait on threads
-   * instead, including those that do not need the failed pages.
+   * Handles a failed write of bitmap pages. All queued data writes fall back to the blocking I/O path, including those that do not depend on the failed pages.
    */
   void failed() {
     parked.forEach(one -> ready.add(_ -> one.write.unmarked()));

@@ -46,8 +46,7 @@ final class IdleBitmapBitCleaner {
   }
 
   /**
-   * Lowers the counter of every idle chunk by one, and writes the bitmap pages in which this
-   * cleared bits.
+   * Lowers the counter of every idle chunk by one, clears the bit of each counter that reaches zero, and writes the changed bitmap pages.
    */
   void pass() throws IOException {
     boolean isQuiet = !trail.writeTraces();

@@ -150,8 +150,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
 
   /**
    * Increments the rollback detection counter (the trace) twice, and writes it to all members each
-   * time. This method returns when both writes are durable. A crash can cost a member at most one
-   * of the two writes. A member that has missed both writes must therefore be out of date.
+   * time. This method returns when both writes are durable. A crash can leave a healthy member at most one increment behind, so a member that is two increments behind must be out of date.
    */
   void writeTraces() throws IOException {
     if (isTraced()) {
@@ -289,9 +288,7 @@ final class PersistedBitmapSlot implements BitmapPageBatchWriter.Source {
   }
 
   /**
-   * Returns whether bits may be cleared at the given event count. Before bits are cleared, the
-   * updated bitmap header must be durable on all members. The updated trace (the counter that
-   * detects a rollback) must also be durable on all members.
+   * Returns whether bits may be cleared at the given event count. Clearing is allowed once both the updated bitmap header and the updated trace (the counter that detects a rollback) are durable on all members.
    */
   boolean isClearedAtLeast(long events) {
     return durableHeader != null

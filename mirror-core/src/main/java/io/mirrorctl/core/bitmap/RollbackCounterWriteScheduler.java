@@ -7,16 +7,14 @@ import java.util.concurrent.locks.ReentrantLock;
 
 /**
  * A scheduler that decides when a bitmap slot's rollback detection counter (the trace) is written
- * to the members. The counter is written on every periodic sweep of the bitmap. The counter is also
- * written when a client flushes, provided that this adds little to the time spent on flushes. In
+ * to the members. The counter is written on every periodic sweep of the bitmap. It is also written when a client flushes, provided that this adds little to the time spent on flushes. In
  * both cases, the write is skipped if no data has been written since the counter's last update.
  *
  * <p>Threading: thread-safe.
  */
 final class RollbackCounterWriteScheduler {
   /**
-   * The limit on the time spent writing traces (counters that detect a rollback). These writes take
-   * at most about 1/SHARE of the time of flushes.
+   * The factor that limits how often a flush writes a trace (the counter that detects a rollback). If writing a trace took time T, flushes do not write another for T multiplied by this factor.
    */
   private static final int SHARE = 20;
 

@@ -10,11 +10,9 @@ import java.util.concurrent.locks.ReentrantLock;
  * <p>The predictor looks for runs of consecutive chunks that were all written since the last sweep
  * (the periodic pass that clears idle bits). It assumes that a client that has written consecutive
  * chunks will also write the following ones. After a client has written N consecutive chunks, the
- * predictor sets the bits of the next N chunks, up to 64 MiB. Wrong predictions add to the resync
- * after a crash, but never more data than clients had recently written.
+ * predictor sets the bits of the next N chunks, up to 64 MiB. Wrong predictions enlarge the resync after a crash, but by no more than the amount that clients had recently written.
  *
- * <p>The predictor recognizes the chunks whose bits it has set in advance by their counters, which
- * stay at 1 until a client writes there. A counter of 1 is never confused with a recent write,
+ * <p>A chunk whose bit was set in advance has a counter of 1 until a client writes to it. A counter of 1 is never confused with a recent write,
  * because a write leaves the counter above 1 until the next sweep. The predictor therefore does not
  * mistake its own predictions for client writes. The first write to a predicted chunk shows how far
  * the sequential writer has advanced. If a prediction was wrong, the next sweep may clear the
@@ -80,8 +78,7 @@ final class SequentialWritePredictor {
   }
 
   /**
-   * Sets the bits of further chunks that a sequential writer is expected to reach. The extra bits
-   * share a batch with the bitmap page for which the writer has to wait anyway. The caller must
+   * Sets the bits of further chunks that a sequential writer is expected to reach. The writer already has to wait for a bitmap update, so the extra bits are written in the same batch. The caller must
    * hold the lock.
    */
   void setBits(long first, long last) {

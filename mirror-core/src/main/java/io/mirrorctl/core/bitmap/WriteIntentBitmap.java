@@ -24,7 +24,7 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * The write-intent bitmap of one slot. The bitmap records the chunks in which the array's members
+ * The write-intent bitmap of one slot. It records the chunks in which the array's members
  * may differ.
  *
  * <p>Contract: between {@link #startWrite} and {@link #endWrite}, the bits that cover the write are
@@ -41,7 +41,7 @@ import java.util.function.UnaryOperator;
  * <p>Threading: thread-safe. A write takes no lock if the bits of its chunks are already durable.
  * Only {@link #startWrite}, {@link #markNeeded}, {@link #sweep}, {@link #flushClean}, {@link
  * #updateHeader}, {@link #rewriteAll} and {@link #resize} perform I/O. If a thread is interrupted
- * during a wait for bitmap I/O, the thread gets {@link InterruptedIOException} and its interrupt
+ * during a wait for bitmap I/O, it gets {@link InterruptedIOException} and its interrupt
  * status is set. Page writes in flight still run to completion after an interrupt.
  *
  * <p>Failure: if a page write fails, the waiting threads get an {@link IOException}. The next
@@ -53,7 +53,7 @@ public final class WriteIntentBitmap {
 
   /**
    * Guards the slot. A thread must also hold this lock to change a chunk's counter from zero or to
-   * zero. The lock is never held during I/O.
+   * zero. It is not held during I/O, except by {@link #copyTo}.
    */
   private final ReentrantLock lock = new ReentrantLock();
 
@@ -67,8 +67,7 @@ public final class WriteIntentBitmap {
   private final PendingCopyChunkSet untracked = new PendingCopyChunkSet();
 
   /**
-   * The chunks that straddle a former end of the array, so that growing the array added new sectors
-   * to them.
+   * The chunks that gained sectors when the array grew, because they straddle its former end.
    */
   private final PendingCopyChunkSet extended = new PendingCopyChunkSet();
 

@@ -87,8 +87,7 @@ final class AioBatch implements Batch {
   private int callsSeen;
 
   /**
-   * The number of batches for which the submitting thread stops polling for completions after a
-   * wait has timed out. Another thread delivers the completions of those batches.
+   * After a wait for completions times out, the submitting thread skips polling for this many batches. Another thread delivers the completions of those batches.
    */
   private static final int PAUSE = 16;
 

@@ -14,8 +14,7 @@ import java.util.concurrent.RejectedExecutionException;
  * normally delivers the completions. A submitting thread may instead wait for its own completions
  * and deliver them; see {@linkplain Batch#submitAndDeliver submitAndDeliver}.
  *
- * <p>A killed process does not disappear until the kernel has completed the submitted requests. A
- * killed process therefore keeps its file locks until all of its writes have completed.
+ * <p>A killed process does not disappear until the kernel has completed the submitted requests. It therefore keeps its file locks until all of its writes have completed.
  *
  * <p>Threading: thread-safe.
  */
@@ -57,7 +56,7 @@ public final class AioEngine implements Closeable {
 
   private final AioRequestTable places;
 
-  /** The batches that are being submitted now and that could block on more than one file. */
+  /** The batches that are being submitted now and need a helper thread if their submission blocks. */
   private final Set<AioBatch> submitting = ConcurrentHashMap.newKeySet();
 
   /** A callback for the completion of one request. */
@@ -67,7 +66,7 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * The result that tells whether any completions are still undelivered after {@link #deliverSome}.
+   * The result of {@link #deliverSome}, which indicates whether any completions are still undelivered.
    */
   enum Remaining {
     NOTHING,
@@ -233,24 +232,21 @@ public final class AioEngine implements Closeable {
   }
 
   /**
-   * Returns the shared AIO context. The engine's thread delivers the completions from the shared
-   * context.
+   * Returns the shared AIO context, whose completions are delivered by the engine's thread.
    */
   AioContext common() {
     return common;
   }
 
   /**
-   * Returns the pool of AIO contexts for threads that wait for the requests that they submitted
-   * themselves.
+   * Returns the pool of AIO contexts for threads that submit a few requests and then wait for all of them.
    */
   ContextPool own() {
     return own;
   }
 
   /**
-   * Returns the pool of AIO contexts for threads that both submit requests and deliver the
-   * completions themselves.
+   * Returns the pool of AIO contexts for threads that keep many requests in flight and poll for their completions.
    */
   ContextPool busy() {
     return busy;
@@ -372,14 +368,13 @@ public final class AioEngine implements Closeable {
    */
   static final class CompletionCoalescer {
     /**
-     * The limit on how long coalescing of completions stays off, counted in waits. Coalescing is
+     * The maximum number of consecutive waits for which completion coalescing stays off. Coalescing is
      * turned off for a while whenever a wait for several completions times out.
      */
     private static final int MAX_SKIPPED_WAITS = 1023;
 
     /**
-     * How many waits will collect only one completion each, after the next wait for several
-     * completions times out.
+     * The number of waits for which coalescing will be turned off after the next timeout.
      */
     private int backoff = 1;
 

@@ -16,8 +16,7 @@ import java.util.concurrent.atomic.AtomicLong;
  * <p>Buffer sizes are powers of two from 4 KiB to 32 MiB. The pool limits only the memory of idle
  * buffers. Callers bound the number of buffers in use by limiting their requests in flight. If a
  * released buffer would exceed the limit for idle memory, the pool returns the buffer's memory to
- * the system immediately. Only the address range of a discarded buffer remains for the garbage
- * collector to free. If faulty code still uses a discarded buffer, it reads zeroes and never
+ * the system immediately. The discarded buffer keeps its virtual address range until it is garbage collected. If faulty code still uses a discarded buffer, it reads zeroes and never
  * another user's data.
  *
  * <p>Threading: thread-safe.

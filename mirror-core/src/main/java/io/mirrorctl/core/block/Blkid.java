@@ -27,7 +27,7 @@ final class Blkid {
   private static final int MAX_SIGNATURES = 64;
 
   /**
-   * The suffix for the names of partition table types. The suffix distinguishes a partition table
+   * The suffix for the names of partition table types. It distinguishes a partition table
    * type from a file system type with the same name.
    */
   static final String PARTITIONS = " partition table";

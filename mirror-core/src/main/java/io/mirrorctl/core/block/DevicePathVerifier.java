@@ -26,7 +26,7 @@ final class DevicePathVerifier {
   private final boolean readOnly;
 
   /**
-   * Whether the access(2) system call reported the file as accessible when the file was opened. The
+   * Whether the access(2) system call reported the file as accessible when it was opened. The
    * value is false if the process needed a Linux capability to open the file, because access(2)
    * ignores capabilities.
    */
@@ -100,7 +100,7 @@ final class DevicePathVerifier {
 
   /**
    * Returns whether the name indicates a deleted file. NFS and FUSE rename a deleted file that is
-   * still open, and remove the file when it is closed.
+   * still open, and remove it when it is closed.
    */
   private static boolean isUnlinked(Path name) {
     String last = String.valueOf(name.getFileName());

@@ -42,8 +42,7 @@ final class DiskReservations {
       ImmutableSet.of(0x01, 0x02, 0x03, 0x04, 0x0e, 0x0f, 0x14);
 
   /**
-   * The maximum number of attempts per command. Retries are needed because, after another host
-   * changes the reservation, the disk reports the change by failing one command from each host.
+   * The maximum number of attempts per command. Retries are needed because the disk reports a reservation change by failing the next command from each host (a unit attention).
    */
   private static final int MAX_ATTEMPTS = 5;
 

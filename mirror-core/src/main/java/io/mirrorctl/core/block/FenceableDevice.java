@@ -17,8 +17,7 @@ public interface FenceableDevice extends BlockDevice {
      */
     DONE,
     /**
-     * The storage has not been told yet which nodes to fence, because the attempt failed. The
-     * device will send the fencing request before its next I/O request.
+     * The fence request could not be delivered to the storage. The device will resend it before its next I/O request.
      */
     BEFORE_USE,
     /** The storage cannot fence, because it cannot identify the node that sends a request. */

@@ -51,7 +51,7 @@ public final class FileDevice implements KernelDisk {
   private static final int MAX_REQUEST_BYTES = AlignedBuffers.LARGEST;
 
   /**
-   * The size of the pieces in which a range is zeroed or discarded, because the kernel blocks other
+   * The size of the pieces in which a range is zeroed or discarded. Long ranges are split because the kernel blocks other
    * I/O to the file during each call.
    */
   private static final long RANGE_PIECE = 256L << 20;

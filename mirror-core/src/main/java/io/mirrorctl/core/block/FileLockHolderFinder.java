@@ -12,7 +12,7 @@ import java.util.List;
  *
  * <p>The kernel does not report which process holds a mirrorctl or QEMU file lock. The search must
  * therefore inspect the open files of processes, and a host may have a hundred thousand open files.
- * To save time, the search first checks whether the file is locked at all. The search then inspects
+ * To save time, the search first checks whether the file is locked at all. It then inspects
  * the programs that are known to take these file locks. Other processes are inspected only if none
  * of the known programs holds the lock.
  */

@@ -13,7 +13,7 @@ import java.nio.charset.StandardCharsets;
  * <pre>
  * exclusive         write lock on the whole region
  * shared by C       read lock on the one byte that the hash of C selects
- * turn              brief write lock on byte 0 of the region
+ * mutex             brief write lock on byte 0 of the region
  * </pre>
  *
  * <p>To claim a file for shared use, a cluster first locks its own byte and then checks that no

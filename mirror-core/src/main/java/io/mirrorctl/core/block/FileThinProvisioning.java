@@ -29,7 +29,7 @@ final class FileThinProvisioning implements ThinProvisioningOperations {
   private final boolean punches;
 
   /**
-   * Creates the space allocator for an open file.
+   * Creates the discard and zeroing operations for an open file.
    *
    * @param writable whether holes may be punched in the file
    */

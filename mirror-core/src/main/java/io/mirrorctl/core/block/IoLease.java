@@ -27,7 +27,7 @@ public interface IoLease {
 
   /**
    * Admits and counts a request like {@link #submit}, but never waits. Returns false, without
-   * counting the request, if the request cannot be admitted immediately.
+   * counting the request, if it cannot be admitted immediately.
    */
   default boolean trySubmit() {
     return false;

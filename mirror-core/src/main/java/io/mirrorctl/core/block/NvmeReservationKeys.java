@@ -13,8 +13,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Two NVMe reservation operations: listing the registered keys, and removing a key. This class
- * sends both as passthrough commands, because Linux does not provide these operations before
+ * A helper that lists the keys registered with an NVMe disk and removes this host's key. It sends both requests as passthrough commands, because Linux does not provide these operations before
  * versions 6.19 and 7.3.
  */
 final class NvmeReservationKeys {

@@ -239,8 +239,7 @@ record OpenDeviceFile(
 
   /**
    * Checks that a shared disk is not mounted. The check opens the disk exclusively for a moment.
-   * Other nodes need the disk too, so a node cannot keep it open exclusively and checks only once,
-   * after locking it. The nodes take turns running the check, because one node would mistake
+   * A node cannot keep the disk open exclusively, because other nodes need it too. The check therefore runs only once, after the disk has been locked. The nodes take turns running the check, because one node would mistake
    * another's exclusive open for a mount.
    */
   private static void checkNotMounted(int fd, Path path, FileStatus file) throws DeviceException {
@@ -273,7 +272,7 @@ record OpenDeviceFile(
   }
 
   /**
-   * The file systems that are known to carry out every request in full. Each file system is
+   * The file systems that are known to implement requests such as hole punching exactly, rather than treat them as hints. Each file system is
    * identified by its statfs(2) magic number.
    *
    * <p>FUSE, network file systems and others pass requests to a server, which may carry them out

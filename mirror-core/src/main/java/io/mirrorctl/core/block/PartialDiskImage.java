@@ -6,7 +6,7 @@ import java.lang.foreign.MemorySegment;
 import java.nio.ByteBuffer;
 
 /**
- * A sparse in-memory image of a disk. The image contains selected parts of the disk at their
+ * A sparse in-memory image of a disk. It contains selected parts of the disk at their
  * original offsets, and all other ranges read as zeroes. With this image, the host's libblkid can
  * probe a disk that is not a local file. The image also lets the caller choose which parts of the
  * disk libblkid sees.

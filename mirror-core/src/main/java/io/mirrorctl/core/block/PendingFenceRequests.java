@@ -4,8 +4,7 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * The fence requests that have not been delivered to a disk yet. Pending fence requests are
- * delivered before the disk receives any other request. The methods identify nodes with a map: each
+ * The fence requests that have not been delivered to a disk yet. They are delivered before the disk receives any other request. The methods identify nodes with a map: each
  * key is a node number, and its value is the last incarnation of that node to fence.
  *
  * <p>Threading: thread-safe.

@@ -114,8 +114,7 @@ public final class ReservationFencedDisk implements FenceableDevice {
   }
 
   /**
-   * Rejects any device that is not a whole, directly attached disk. A reservation always covers the
-   * whole disk. A reservation is also tied to the I/O path that was used to create it.
+   * Rejects any device that is not a whole, directly attached disk. A reservation always covers the whole disk, and is tied to the I/O path that was used to create it.
    */
   private static void checkWhole(Path path) throws DeviceException {
     FileStatus file = FileStatus.of(path);

@@ -12,7 +12,7 @@ import java.nio.ByteOrder;
 import java.util.Set;
 
 /**
- * A reader for the reservation state of a SCSI disk. The reader sends PERSISTENT RESERVE IN through
+ * A reader for the reservation state of a SCSI disk. It sends PERSISTENT RESERVE IN through
  * {@code SG_IO}, because drivers before Linux 6.19 do not report the registered keys.
  */
 final class ScsiReservationKeyReader {

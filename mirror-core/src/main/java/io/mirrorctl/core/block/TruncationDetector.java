@@ -5,7 +5,7 @@ import java.util.function.LongSupplier;
 
 /**
  * A detector for a file that has been truncated while in use. A truncated file is treated as
- * permanently lost, because the next write would extend the file again and the missing data would
+ * permanently lost, because the next write would extend it again and the missing data would
  * read as zeroes.
  *
  * <p>Only files on local file systems are checked, because on other file systems each check would

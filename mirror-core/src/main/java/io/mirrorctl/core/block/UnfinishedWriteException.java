@@ -1,7 +1,7 @@
 package io.mirrorctl.core.block;
 
 /**
- * An exception that reports a write that was started but not finished. Another node will rewrite
+ * Signals that a write was started but not finished. Another node will rewrite
  * the data when it takes over from this node. The affected range must not be written until that
  * takeover.
  */

@@ -15,7 +15,7 @@ import java.util.Optional;
 public interface VolatileCacheDevice extends BlockDevice {
 
   /**
-   * Returns whether the server is currently connected, even if the server may have lost data. This
+   * Returns whether the server is currently connected, even if it may have lost data. This
    * method does not block, and its result may be out of date by the time it returns.
    */
   default boolean isConnected() {

@@ -16,7 +16,7 @@
  *       RetryOnAnyNodeException} and {@code UnfinishedWriteException} are more specific, and {@code
  *       WrongDiskException} reports an unexpected disk.
  *   <li><b>Asynchronous requests.</b> A {@code Transfer} is added to a {@code Batch}, and its
- *       completion is delivered in a {@code IoCompletionGroup}. {@code AioEngine} creates each
+ *       completion is delivered in an {@code IoCompletionGroup}. {@code AioEngine} creates each
  *       {@code AioBatch}, which is submitted to a Linux {@code AioContext}, and tracks requests in
  *       {@code AioRequestTable}. A {@code DefaultIoBatch} does not use the kernel.
  *   <li><b>Local files and disks.</b> {@code FileDevice} accesses an {@code OpenDeviceFile} through
@@ -29,7 +29,7 @@
  *   <li><b>Trim and zeroing.</b> A {@code ThinProvisioningOperations} is a {@code
  *       FileThinProvisioning}, {@code BlockDeviceThinProvisioning} or {@code
  *       DiscardBasedThinProvisioning}. {@code DiskDiscardCapabilities}, {@code ThinVolumeDetector},
- *       {@code DeviceMapperDevice} and {@code SgIoQuerySender} determine which allocation applies.
+ *       {@code DeviceMapperDevice} and {@code SgIoQuerySender} determine which implementation applies.
  *   <li><b>Remote disks.</b> {@code VolatileCacheDevice}, with {@code DiskServerShutdownListener},
  *       {@code DiskServerSessionRecovery} and {@code LostSession}. A {@code DelegatingBlockDevice}
  *       forwards these operations.

@@ -26,7 +26,7 @@ import org.jspecify.annotations.Nullable;
  * page is <em>marked</em> if its stored version is out of date. The table tracks which pages are
  * out of date and how each has changed ({@link PendingChecksumUpdates}), and it also caches pages.
  *
- * <p>A <em>note</em> is a new checksum that exists only in memory so far. A block is <em>stale</em>
+ * <p>An <em>unstored</em> checksum is a new checksum that exists only in memory so far. A block is <em>stale</em>
  * if it was written but its new checksum is not known. A page is <em>pending</em> as long as it has
  * changes to store.
  *
@@ -35,13 +35,12 @@ import org.jspecify.annotations.Nullable;
  * <ul>
  *   <li>Unmarked: the stored page is valid.
  *   <li>Marked and known: the stored page is valid, except for the blocks that have changed (stale
- *       blocks and blocks with a note).
+ *       blocks and blocks with an unstored checksum).
  *   <li>Marked and <em>unknown</em>: the whole stored page is invalid, and only the checksums in
  *       memory are valid.
  * </ul>
  *
- * <p><em>Filling</em> means reading the data to compute the checksums that are missing, both for
- * stale blocks and for unknown pages.
+ * <p>The missing checksums of stale blocks and unknown pages are computed later by reading the data.
  *
  * <p>Contract: only the {@link #stored} method removes a page's out-of-date mark. The page cache
  * and the unsaved checksums have separate memory budgets. When the unsaved checksums exceed their
@@ -58,8 +57,7 @@ public final class ChecksumTable {
   private static final int MAX_GAP_BLOCKS = 32;
 
   /**
-   * The divisor that determines the maximum number of entries in {@link #gaps} from the memory
-   * budget. With this divisor, the map uses at most a sixteenth of the budget.
+   * The number of bytes of memory budget required for each entry in {@link #gaps}. At this ratio, the map uses at most a sixteenth of the budget.
    */
   private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
 
@@ -101,7 +99,7 @@ public final class ChecksumTable {
   private final BitSet uncountedGaps = new BitSet();
 
   /**
-   * The blocks of the on-disk bitmap of outdated checksum pages that need to be rewritten. A block
+   * The dirty blocks of the on-disk bitmap that marks checksum pages as out of date. A block
    * is in this set if it has changed since {@link #takeMarks} last returned it.
    */
   private final BitSet changed = new BitSet();

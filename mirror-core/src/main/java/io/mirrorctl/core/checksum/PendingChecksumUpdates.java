@@ -6,8 +6,7 @@ import java.util.BitSet;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The changes to a checksum page that are not stored on the members yet. A <em>note</em> is a
- * checksum that the stored page does not have yet. A <em>stale</em> block was written without a
+ * The changes to a checksum page that are not stored on the members yet. Each change either gives a block a new checksum or marks it as stale. A <em>stale</em> block was written without a
  * known checksum, so its checksum has to be computed from the data. Blocks are identified by their
  * index in the page.
  *
@@ -154,8 +153,7 @@ final class PendingChecksumUpdates {
   }
 
   /**
-   * Removes the pending checksums that are now on disk because the given draft (version) of the
-   * page has been written. Does nothing if a later draft may already have been written to the
+   * Records that a draft (version) of the page has been written, and removes the pending checksums that it contains. Does nothing if a later draft may already have been written to the
    * members.
    */
   void rebase(long draft, Page stored) {

@@ -29,7 +29,7 @@ public final class BackgroundTasks {
   private BackgroundTasks() {}
 
   /**
-   * Runs a callback when the stage succeeds. If the stage fails, the stage's owner must handle the
+   * Runs a callback when the stage succeeds. If the stage fails, its owner must handle the
    * failure.
    */
   public static <T> void onSuccess(CompletionStage<T> stage, Consumer<? super T> callback) {

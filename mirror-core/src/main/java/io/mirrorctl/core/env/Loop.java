@@ -4,7 +4,7 @@ import java.time.Duration;
 import java.util.concurrent.Executor;
 
 /**
- * A single-threaded event loop. The loop runs its tasks one at a time in submission order. State
+ * A single-threaded event loop that runs its tasks one at a time in submission order. State
  * needs no lock if only the loop's tasks access it.
  *
  * <p>Tasks must not block. An exception from a task is a bug in the loop's owner. The loop passes a

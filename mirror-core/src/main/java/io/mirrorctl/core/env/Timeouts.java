@@ -20,11 +20,11 @@ public final class Timeouts {
    */
   public static final Duration RECONNECT_AFTER_OUTAGE = RECONNECT.multipliedBy(2);
 
-  /** How long a node tries to reach a disk before reporting the disk as unreachable. */
+  /** How long a node tries to reach a disk before reporting it as unreachable. */
   public static final Duration PATH_PROBE = RECONNECT;
 
   /**
-   * How long a connected disk may stay unresponsive before a shared array marks the disk as failed.
+   * How long a connected disk may stay unresponsive before a shared array marks it as failed.
    */
   public static final Duration SLOW_DISK = Duration.ofSeconds(20);
 

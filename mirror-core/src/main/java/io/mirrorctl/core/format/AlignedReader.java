@@ -9,7 +9,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A reader for arbitrary byte ranges of a device. The reader issues only requests that the device
+ * A reader for arbitrary byte ranges of a device. It issues only requests that the device
  * accepts: each is aligned to the minimum block size, is no longer than the maximum, and uses
  * memory that is suitable for direct I/O. Bytes past the end of the device are omitted.
  */

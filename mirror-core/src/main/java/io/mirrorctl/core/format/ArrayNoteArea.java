@@ -17,8 +17,7 @@ import java.util.UUID;
 /**
  * The area on a member disk that stores a note; see docs/reference/formats.md. A note is a text
  * that the array's user supplies. The area is located before the array's data, just ahead of the
- * space reserved for the ownership records (claim blocks). The area has two locations for the note.
- * The two locations are written alternately, so the previous note survives a power failure during a
+ * space reserved for the ownership records (claim blocks). The area has two locations for the note, which are written alternately, so the previous note survives a power failure during a
  * write.
  *
  * @param startSector the device sector of the first location

@@ -14,7 +14,7 @@ import java.util.Optional;
  *
  * <p>A clustered array that was created without a log can still get a <em>temporary</em> log. A
  * member gets a temporary log if its rebuild finds sectors that are unreadable on all members. The
- * member keeps the temporary log until the log is empty again. A temporary log is recognized by its
+ * member keeps the temporary log until it is empty again. A temporary log is recognized by its
  * position, just before the space that a permanent log would occupy. Like a permanent log, a
  * temporary log alternates between two locations. Earlier releases treat a temporary log like any
  * other log.

@@ -163,7 +163,7 @@ public final class BitmapHeaderCodec {
 
   /**
    * Encodes a header into the first {@link #BYTES} of a page. The page starts at the buffer's
-   * position, and this method does not change the position.
+   * position, which is not changed.
    */
   public static void encodeInto(ByteBuffer page, BitmapHeader h) {
     ByteBuffer b = page.slice().order(ByteOrder.LITTLE_ENDIAN);

@@ -10,7 +10,7 @@ import java.util.OptionalLong;
 import java.util.TreeSet;
 
 /**
- * A scanner that checks whether a disk contains data of any kind. The scanner reads the whole first
+ * A scanner that checks whether a disk contains data of any kind. It reads the whole first
  * and last MiB, and samples the allocated ranges in between. Blocks of 0x00 bytes count as blank,
  * and so do blocks of 0xFF bytes, which erased flash memory returns.
  */

@@ -137,7 +137,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return pageOf(range.startBytes() / BLOCK_BYTES);
   }
 
-  /** Returns the exclusive end of the checksum pages that cover the given range. */
+  /** Returns one more than the index of the last checksum page that covers the given range. */
   public int endPage(SectorRange range) {
     long end = Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES);
     return (int) Math.ceilDiv(Math.min(end, blocks()), valuesPerPage);

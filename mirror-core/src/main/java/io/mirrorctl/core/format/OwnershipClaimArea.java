@@ -14,7 +14,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The location of the ownership record on a member. The ownership record consists of one claim
+ * The location of the ownership record on a member. It consists of one claim
  * block for each slot. The claim blocks are stored immediately before the data, in the gap after
  * the bitmap. Linux and mdadm do not use this gap.
  *

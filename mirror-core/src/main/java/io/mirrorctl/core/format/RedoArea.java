@@ -4,7 +4,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 /**
  * The layout of the redo area; see docs/reference/formats.md. The redo area is a journal that holds
- * an array's atomic writes until they are written in place. The redo area is at the end of the
+ * an array's atomic writes until they are written in place. It is at the end of the
  * array's data, because existing members have no room for it before the data. Clients see only the
  * data that precedes the redo area.
  *

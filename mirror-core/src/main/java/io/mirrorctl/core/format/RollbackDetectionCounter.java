@@ -43,8 +43,7 @@ public record RollbackDetectionCounter(long number, long before, long cleared) {
   }
 
   /**
-   * Returns whether this counter shows that its disk is in an older state than the other counter's
-   * disk. A counter that is only one write behind does not count as older, because a crash can
+   * Compares the counters of two disks, and returns whether this disk is in an older state than the other. A counter that is only one write behind does not count as older, because a crash can
    * cause that lag.
    */
   public boolean isOlderThan(RollbackDetectionCounter other) {

@@ -13,7 +13,7 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * The superblock of one member, in metadata version 1.2. The superblock describes both the array
+ * The superblock of one member, in metadata version 1.2. It describes both the array
  * and the member itself.
  *
  * <p>The field names come from md_p.h, converted to camel case. The unit is the 512-byte sector.
@@ -128,7 +128,7 @@ public record Superblock(
   private static final long SECONDS_MASK = (1L << 40) - 1;
 
   /**
-   * The flag for {@link #keepsRedo}. The flag is bit 60 of {@code utime}, just above the bits that
+   * The flag for {@link #keepsRedo}. It is bit 60 of {@code utime}, just above the bits that
    * hold the microseconds. Linux clears the upper bits of {@code utime} whenever it writes the
    * superblock. If the flag has disappeared, Linux must therefore have written the superblock. Only
    * {@code utime} can reveal that Linux has written the superblock. The padding cannot hold the
@@ -258,8 +258,7 @@ public record Superblock(
    * Returns whether this member has all data. The result depends on how far the member's event
    * count lags behind the freshest superblock. A member lags by one event if a node died in the
    * middle of a change to the array. A member lags by two events if two nodes in a row died while
-   * trying to remove it. A lag of two events is safe to accept, because the pending removal cannot
-   * concern a newer disk with the same device number. Reassigning the device number and then
+   * trying to remove it. In that case, the member that is flagged as leaving must be this disk, and not a newer disk that reuses its device number. Reassigning the device number and then
    * starting to remove the new disk would take more than two events.
    */
   public boolean keepsUpWith(Superblock freshest) {

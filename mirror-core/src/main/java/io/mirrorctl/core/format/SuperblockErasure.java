@@ -10,7 +10,7 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 
 /**
- * A utility that erases md superblocks from a disk, so that the disk is no longer recognized as a
+ * A utility that erases md superblocks from a disk, so that it is no longer recognized as a
  * member. It erases superblocks of all versions, including damaged ones. The data and the bitmap
  * are not changed.
  */

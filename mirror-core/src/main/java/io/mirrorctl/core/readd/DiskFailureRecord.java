@@ -19,7 +19,7 @@ import java.util.function.UnaryOperator;
 
 /**
  * The persistent record of why the disks of one array failed. A superblock shows only that a disk
- * is not in use. A superblock does not show whether an operator wants the disk to stay out of the
+ * is not in use. It does not show whether an operator wants the disk to stay out of the
  * array.
  *
  * <p>Only an entry with a transient cause permits an automatic re-add. Losing the record is

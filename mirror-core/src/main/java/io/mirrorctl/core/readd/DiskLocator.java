@@ -27,7 +27,7 @@ public interface DiskLocator {
   }
 
   /**
-   * Opens a disk for the array and passes the disk to the action. The disk is closed if the action
+   * Opens a disk for the array and passes it to the action. The disk is closed if the action
    * throws an exception.
    */
   void open(String name, Action action) throws IOException;

@@ -9,8 +9,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A monitor that watches one disk after it has failed. Each failure has its own monitor. The
- * monitor tracks how long the disk has been readable since it came back. The monitor also tracks
- * the earliest time for the next re-add attempt. Probes run in the background, one at a time, so
+ * monitor tracks how long the disk has been readable since it came back, and the earliest time for the next re-add attempt. Probes run in the background, one at a time, so
  * that a hung disk does not delay other disks.
  *
  * <p>Threading: one thread at a time. No method blocks.

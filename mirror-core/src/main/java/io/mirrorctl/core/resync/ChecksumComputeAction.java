@@ -24,8 +24,7 @@ final class ChecksumComputeAction implements SyncThread.Action {
 
   /**
    * How long this node computes checksums before it releases the cluster's resync permit (the
-   * exclusive right to copy data). A node that only wants to compute checksums cannot demand the
-   * permit, so without this limit it would not get a turn.
+   * exclusive right to copy data). Without this limit, other nodes would never get to compute their checksums, because checksum work cannot preempt the permit's holder.
    */
   private static final long TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 

@@ -38,7 +38,7 @@ final class ScrubAction implements SyncThread.Action {
 
   /**
    * The position of the first unrepaired mismatch. The saved scrub position never advances past
-   * this mismatch, so that a resumed check reports the mismatch again.
+   * this mismatch, so that a resumed check reports it again.
    */
   private long firstDifference = Long.MAX_VALUE;
 
@@ -92,7 +92,7 @@ final class ScrubAction implements SyncThread.Action {
   }
 
   /**
-   * Passes the scrub position to the damage log, which saves the position within seconds or when
+   * Passes the scrub position to the damage log, which saves it within seconds or when
    * the array stops.
    */
   private void checkpoint() {

@@ -22,8 +22,7 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
- * The background thread that keeps the members of one array identical. The thread copies data
- * whenever a resync or rebuild is needed, scrubs on request, and computes missing checksums when it
+ * The background thread that keeps the members of one array identical. It copies data whenever a resync or rebuild is needed, scrubs on request, and computes missing checksums when it
  * is otherwise idle. Actions run one at a time, within the speed limits.
  *
  * <p>Threading: the work runs on a dedicated thread. Any thread may call any method.

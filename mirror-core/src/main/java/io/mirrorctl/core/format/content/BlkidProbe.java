@@ -35,7 +35,7 @@ final class BlkidProbe {
           "linux_raid_member");
 
   /**
-   * The signature types whose programs overwrite the location of the md superblock; see {@link
+   * The formats that overwrite the location of the md superblock when they are written to a disk; see {@link
    * DiskContentSignature#takesSector8}. If a disk has both a valid superblock and one of these
    * signatures, the signature must be the older of the two. Some of these signatures have only two
    * bytes, and could match by coincidence.

@@ -66,7 +66,7 @@ record DiskContentSignature(String what, long offset, String bytes, boolean take
     for (int sector = 0; sector < 4; sector++) {
       list.add(part(LVM, sector * 512L, "LABELONE"));
     }
-    // Swapping overwrites sector 8 with the first page that is swapped out. Before that, the swap
+    // The first page that is swapped out overwrites sector 8. Before that, the swap
     // space contains no data that could be lost.
     for (int page = 4096; page <= 65536; page *= 2) {
       list.add(whole("swap space", page - 10L, "SWAPSPACE2"));

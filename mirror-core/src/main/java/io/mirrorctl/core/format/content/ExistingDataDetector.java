@@ -19,7 +19,7 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Detects existing data on a disk before the disk is made a member: an array, a file system, a
+ * Detects existing data on a disk before it becomes a member: an array, a file system, a
  * volume, a partition table, a disk image, or any other non-blank content.
  */
 public final class ExistingDataDetector {
@@ -87,9 +87,9 @@ public final class ExistingDataDetector {
   }
 
   /**
-   * Returns whether the disk has leftover member metadata but no superblock. This happens if the
+   * Returns whether the disk has leftover member metadata but no superblock. A disk is left in this state if the
    * superblock was deliberately zeroed, or if the disk was being prepared as a member. This method
-   * looks for a bitmap directly behind the superblock's usual location. To detect arrays that had
+   * looks for a bitmap directly after the superblock's usual location. To detect arrays that had
    * no bitmap, this method also looks for an empty bad-block log.
    */
   private static boolean wasMember(AlignedReader reader) throws IOException {

@@ -26,8 +26,7 @@ import java.util.List;
  * system to the array in only two cases.
  *
  * <ul>
- *   <li>The array was updated after the file system was created, which rules out that the partition
- *       replaced the array.
+ *   <li>The array was updated after the file system was created, so the partition cannot have replaced the array.
  *   <li>The file system is too large for the partition.
  * </ul>
  *
@@ -131,8 +130,7 @@ final class StaleMbrDetector {
    * Returns whether the file system is known to have been used only through the array. If the file
    * system was written after the array's last update, either the array crashed or someone mounted
    * the partition directly to rescue data. The file system's "mounted" flag distinguishes a crash
-   * from a rescue. A crash leaves that flag set, whereas a user who rescues data clears it by
-   * unmounting the partition.
+   * from a rescue. A crash leaves the flag set, whereas unmounting the partition after a rescue clears it.
    */
   private boolean belongsToArray(FileSystemAge found) {
     boolean stopped = member.isClean() && !member.has(SuperblockFeature.CLUSTERED);

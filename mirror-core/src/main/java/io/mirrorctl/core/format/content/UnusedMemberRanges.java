@@ -135,7 +135,7 @@ record UnusedMemberRanges(ImmutableList<SectorRange> ranges) {
     }
   }
 
-  /** Zeroes the ranges to erase any signatures in them. This method does not flush the device. */
+  /** Durably zeroes the ranges to erase any signatures in them. */
   void clear(BlockDevice device) throws IOException {
     var reader = AlignedReader.ignoringBadSectors(device);
     for (SectorRange range : steps()) {

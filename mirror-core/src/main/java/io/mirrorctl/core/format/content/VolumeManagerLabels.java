@@ -53,8 +53,7 @@ final class VolumeManagerLabels {
 
   /**
    * Returns whether an LVM volume group's metadata overlaps the given range. The location of the
-   * metadata is read from the LVM label in the given sector. The given range must be one that now
-   * holds data other than LVM's.
+   * metadata is read from the LVM label in the given sector. The caller must know that the range has been overwritten with non-LVM data.
    */
   static boolean lvmTextWasIn(AlignedReader reader, long sector, SectorRange range)
       throws IOException {

@@ -1,5 +1,5 @@
 /**
- * Detects other content on a disk, so that no command overwrites that content by accident.
+ * Detects other content on a disk, so that no command overwrites it by accident.
  *
  * <p>{@link ExistingDataDetector} searches for file systems, partition tables, storage pools and
  * other arrays. {@link DiskReuseDetector} determines whether such content is newer than the disk's

@@ -25,8 +25,7 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A check that a disk is the member that an array expects. The check examines the disk's superblock
- * and bitmap. The check only reads, and holds no lock while reading.
+ * A check that a disk is the member that an array expects. It reads the disk's superblock and bitmap without holding a lock, and writes nothing.
  *
  * <p>A member in use must have the latest event count and the latest {@link
  * RollbackDetectionCounter} of each slot. Older values reveal a disk that was restored from a
@@ -96,8 +95,7 @@ public final class MemberVerifier {
         set.legs().stream()
             .filter(leg -> leg.receives() && leg.member().uuid().equals(uuid))
             .findFirst();
-    // Take the expected superblock before reading the disk, because the expected superblock may
-    // change meanwhile.
+    // Take the expected superblock before reading the disk, because it may change meanwhile.
     Optional<Superblock> known = used.map(leg -> leg.member().superblock());
     SuperblockReadResult read;
     try {

@@ -36,7 +36,7 @@ import java.util.Optional;
  */
 public final class SuperblockWriter {
   /**
-   * A listener for metadata whose location depends on the array size in the superblocks. Both
+   * A listener that is notified of a resize, so that it can move metadata whose location depends on the array size. Both
    * methods are called while I/O is paused.
    */
   public interface ResizeListener {
@@ -87,8 +87,7 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Sets the checksum area. In every superblock that is written from now on, the checksum area
-   * determines the value of {@link Superblock#keepsChecksums}.
+   * Sets the checksum area. Later superblock writes set {@link Superblock#keepsChecksums} if the area is present, and clear it otherwise.
    */
   public void keepsChecksums(Optional<ChecksumArea> area) {
     checksums = area;
@@ -134,10 +133,7 @@ public final class SuperblockWriter {
   /**
    * Returns the creation time to write, without the microseconds that earlier releases stored.
    *
-   * <p>The mdadm tool refuses to assemble disks whose creation times differ. While a member is
-   * missing or faulty and cannot be updated, the other members therefore keep their microseconds.
-   * However, if one member has already lost its microseconds, they are removed from all the others
-   * too.
+   * <p>The mdadm tool refuses to assemble disks whose creation times differ. The creation time is therefore not truncated to seconds while a member is missing or faulty, because that member cannot be updated. However, if the time has already been truncated on one member, it is truncated on all the others too.
    */
   private static long ctime(Superblock own, MemberSet set) {
     long seconds = own.ctimeSeconds();
@@ -241,9 +237,7 @@ public final class SuperblockWriter {
   }
 
   /**
-   * Returns the interim superblock for a member that is to be rebuilt. The interim superblock stays
-   * on the disk until the other members record that disk as active. The interim superblock states
-   * that the member holds no data.
+   * Returns the interim superblock for a member that is to be rebuilt. It states that the member holds no data, and stays on the disk until the other members record that disk as active.
    */
   private static Superblock caughtUp(MirrorLeg leg, Superblock newest) {
     Superblock.Builder next =

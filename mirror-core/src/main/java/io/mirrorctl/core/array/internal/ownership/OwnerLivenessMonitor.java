@@ -17,9 +17,7 @@ import java.util.function.LongSupplier;
  * A monitor that determines whether another owner is still renewing its ownership record (claim) or
  * has abandoned it. A claim is live if its on-disk block has changed since the monitor first read
  * it. A claim is silent if the owner has left it unchanged for more than three renewal intervals.
- * However long the monitor is delayed between two polls, it counts at most one renewal interval as
- * having passed. A stall of this host or of the disk may have delayed the owner's renewals as well
- * as the polls.
+ * The time between two polls counts as at most one renewal interval, because a host or disk stall that delayed the polls may also have delayed the owner's renewals.
  *
  * <p>Threading: thread-safe.
  */

@@ -70,7 +70,7 @@ public final class SharedDiskVerifier {
      * write.
      */
     OTHER_DISK,
-    /** The claim's node is gone. */
+    /** There is no evidence either way: the claim cannot be read, or its node is no longer in the cluster. */
     NOTHING
   }
 

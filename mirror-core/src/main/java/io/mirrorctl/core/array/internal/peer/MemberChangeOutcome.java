@@ -194,9 +194,7 @@ final class MemberChangeOutcome {
   /**
    * Returns the member set that all nodes adopt after an interrupted change, when no node knows how
    * far the change got. If a member was being re-added but its superblock was not updated, the
-   * member stays faulty. An unreadable member becomes faulty. An unreadable member may have newer
-   * metadata than all the others. If any member is unreadable, the new event count is therefore set
-   * higher than any count that it could have.
+   * member stays faulty. An unreadable member becomes faulty. Because an unreadable member may have newer metadata than all the others, the new event count is set higher than any count that it could have.
    */
   MemberSet undecided() throws ArrayException {
     if (events() < before.events()) {

@@ -81,8 +81,7 @@ public final class PeerRequestHandler implements ArrayControl {
   private final AtomicBoolean held = new AtomicBoolean();
 
   /**
-   * The members that have failed on this node and have already been reported. The reports go to the
-   * node that paused this node's I/O.
+   * The locally failed members that have already been reported to the peer that paused this node's I/O.
    */
   private final Set<Integer> reportedFailures = ConcurrentHashMap.newKeySet();
 

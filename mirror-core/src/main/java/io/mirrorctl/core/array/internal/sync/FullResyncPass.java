@@ -171,8 +171,7 @@ public final class FullResyncPass {
 
   /**
    * Returns the next contiguous run of sectors that is known to need copying, searching forward
-   * from {@code from}. The run may be longer than requested, because it ends where one of the
-   * ranges from {@link #next} would end. The result is shorter if fewer sectors need copying.
+   * from {@code from}. The run may be longer than requested, because its end is rounded up to the next range boundary of {@link #next}. It is shorter if fewer sectors need copying.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long start = firstAhead(from);
@@ -248,8 +247,7 @@ public final class FullResyncPass {
   }
 
   /**
-   * Reconciles the sectors outside the current chunk whose checksums are in the same pages as the
-   * chunk's. Checksums are discarded a whole page at a time, so this is the last chance to use them
+   * Resolves mismatches in the neighboring sectors that share a checksum page with the current chunk. Checksums are discarded a whole page at a time, so this is the last chance to use them
    * for these neighboring sectors. A shared array skips this step, because other nodes suspend
    * their writes only inside the resync window, which excludes the neighboring sectors. On a shared
    * array, mismatches in the neighboring sectors are reported later instead of being reconciled.
@@ -271,7 +269,7 @@ public final class FullResyncPass {
     }
   }
 
-  /** Returns whether the members are still the same as when the pass began. */
+  /** Returns whether the pass may continue: it is not paused, no member change is pending, and the members are the same as when it began. */
   public boolean isCurrent() {
     return !syncGate.isHeld() && !members.isUnsettled() && sameLegs(members.current());
   }

@@ -242,8 +242,7 @@ public final class ResyncRangeCopier {
   }
 
   /**
-   * Resolves differences between the in-sync members in a range that the current resync or rebuild
-   * does not copy.
+   * Resolves differences between the in-sync members in the given range, which lies outside the chunk that is being copied.
    */
   void reconcile(ChecksumSubsystem kept, SectorRange range) throws IOException {
     AlignedRangeSplitter.forEach(
