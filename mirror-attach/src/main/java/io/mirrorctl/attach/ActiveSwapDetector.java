@@ -8,9 +8,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A detector for active swap areas on an attached array. Swapping to an attached array can deadlock
- * the host. To swap a page out, the processes that serve the array need memory. The serving
- * processes may even be swapped out themselves.
+ * A detector for active swap areas on an attached array. Swapping to an attached array can deadlock the host, because the processes that serve the array need memory to write a page out, and may even be swapped out themselves.
  */
 final class ActiveSwapDetector {
   private static final Path TABLE = Path.of("/proc/swaps");

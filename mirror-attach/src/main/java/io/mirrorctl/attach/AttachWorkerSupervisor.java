@@ -66,8 +66,7 @@ final class AttachWorkerSupervisor implements Closeable {
   private volatile @Nullable WorkerProcess current;
 
   /**
-   * The standby worker, which a reload has started. The standby worker waits for the current worker
-   * to exit.
+   * The replacement worker, which has been started and takes over when the current worker exits.
    */
   @GuardedBy("this")
   private @Nullable WorkerProcess standby;

@@ -393,7 +393,7 @@ public record AttachedArray(
   }
 
   /**
-   * Waits for the attachment's process to exit. The attachment's process keeps running as long as
+   * Waits for the attachment's process to exit. It keeps running as long as
    * the device is in use.
    */
   private void awaitEnd(ProcessHandle process, Consumer<String> notes)

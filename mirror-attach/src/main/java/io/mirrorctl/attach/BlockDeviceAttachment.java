@@ -391,8 +391,7 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Announces that {@link #close} is about to be called. The announcement makes a stopping server
-   * wait until the array is detached.
+   * Announces that {@link #close} is about to be called, so that a node or disk server that is shutting down waits until the array is detached.
    */
   public void announceDetach() {
     detachAnnounced = true;
@@ -565,7 +564,7 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Deletes the attachment's files. The absence of the files signals that no data was lost. After
+   * Deletes the attachment's files. The {@code detach} command concludes from their absence that no data was lost. After
    * this call, state changes are no longer written to the state file.
    */
   private synchronized void deleteFiles() throws IOException {
@@ -586,8 +585,7 @@ public final class BlockDeviceAttachment implements Closeable {
   }
 
   /**
-   * Returns the message that reports that the device is ready. The message is for the user or
-   * program that started this process.
+   * Returns the line that tells the user or the parent process that the device is ready.
    */
   public String readyLine() {
     return "ready name=%s device=%s%s"

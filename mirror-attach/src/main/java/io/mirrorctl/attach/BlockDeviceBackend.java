@@ -276,8 +276,7 @@ public enum BlockDeviceBackend {
       throws IOException;
 
   /**
-   * Fails all current and future requests of the device. The requests fail even if a process still
-   * has the device's request descriptor open. A process that holds the descriptor might be
+   * Fails all current and future requests of the device, even if a process still has its request descriptor open. That process might be
    * suspended, or might be blocked on the device itself.
    */
   abstract void abort(Path directory, Optional<Path> device, Env env) throws IOException;

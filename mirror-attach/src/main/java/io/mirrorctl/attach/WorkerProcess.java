@@ -60,8 +60,7 @@ final class WorkerProcess {
   }
 
   /**
-   * Returns the command that starts a worker. The command starts the program version that is
-   * installed at the time when the command runs.
+   * Returns a command that starts a worker with whichever version of mirrorctl is installed when it runs.
    */
   static List<String> installedCommand(Path socket) {
     String launcher = System.getenv("MIRRORCTL_LAUNCHER");
@@ -177,8 +176,7 @@ final class WorkerProcess {
   }
 
   /**
-   * Stops the worker and waits until it has exited. This method first asks the worker to exit, and
-   * kills the worker if the request has no effect.
+   * Stops the worker and waits until it has exited. This method first asks the worker to exit, and kills it if it does not.
    */
   void stop() {
     channel.send(SupervisorWorkerChannel.Type.STOP, "");

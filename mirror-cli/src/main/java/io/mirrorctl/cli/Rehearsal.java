@@ -14,8 +14,7 @@ import java.nio.file.Path;
 import java.util.List;
 
 /**
- * A training run that lets the JVM record which classes mirrorctl loads. The run starts a cluster
- * node and executes common commands against the node, all in this process. The command {@code
+ * A training run that lets the JVM record which classes mirrorctl loads. It starts a cluster node and executes common commands against it, all in this process. The command {@code
  * mirrorctl archive-classes} starts the run. During the run, the servers listen only on the
  * loopback address.
  */

@@ -5,7 +5,7 @@ import java.util.Locale;
 
 /**
  * A builder for a manual page in {@code man(7)} format. The builder escapes all text, so that roff
- * never interprets the text as a request.
+ * never interprets it as a formatting command.
  */
 final class ManPageBuilder {
   private final StringBuilder out = new StringBuilder();

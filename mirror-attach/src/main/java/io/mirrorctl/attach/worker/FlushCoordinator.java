@@ -17,7 +17,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>A node reports a possible loss of writes by failing one flush; the next flush succeeds. This
  * class keeps at most one flush in flight, because a concurrent flush could succeed although writes
- * were lost. This class also replays the unflushed writes after every failed flush. A failed flush
+ * were lost. After every failed flush, the connection is replaced and the unflushed writes are replayed. A failed flush
  * is retried until the number of failures exceeds the number of nodes. The failure is reported only
  * after the last retry.
  */

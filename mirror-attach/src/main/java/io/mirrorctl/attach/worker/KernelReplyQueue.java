@@ -38,7 +38,7 @@ final class KernelReplyQueue {
   }
 
   /**
-   * Marks a request as finished, so that the request is never executed again. If the request has
+   * Marks a request as finished, so that it is never executed again. If it has
    * not been answered yet, this method also queues the reply.
    */
   void finish(KernelRequest request, boolean success) {

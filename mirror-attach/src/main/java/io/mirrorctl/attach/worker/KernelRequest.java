@@ -68,16 +68,14 @@ final class KernelRequest {
   final List<KernelRequest> waiters = new ArrayList<>();
 
   /**
-   * Whether this acknowledged write has been queued for replay. A replay means that the array may
-   * have lacked the data of this write.
+   * Whether this acknowledged write has been queued for replay. If so, its data may have been missing from the array until the replay.
    */
   boolean replayed;
 
   long firstRefusalMillis = NEVER;
 
   /**
-   * How many times the connection has broken while this request had already been waiting several
-   * seconds for its reply.
+   * The number of connections that were lost after this request had been in flight on them for several seconds.
    */
   int stalls;
 

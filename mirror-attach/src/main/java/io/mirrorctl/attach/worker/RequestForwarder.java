@@ -46,7 +46,7 @@ final class RequestForwarder {
 
   /**
    * How long to keep retrying a failing request. This limit applies when the array refuses a write
-   * that is being replayed. The limit also applies to a request that hangs every time it is sent on
+   * that is being replayed. It also applies to a request that hangs every time it is sent on
    * a new connection.
    */
   private static final long GIVE_UP_MILLIS = 60_000;
@@ -369,8 +369,7 @@ final class RequestForwarder {
   }
 
   /**
-   * Reports the device's size to the kernel. The device's size is the largest size that the array
-   * has had. This method must be called before the block device is resized.
+   * Reports the device's size, which is the largest size that the array has had, to the kernel. This method must be called before the block device is resized.
    */
   void announceSize() throws IOException {
     kernel.growTo(log.deviceBytes());

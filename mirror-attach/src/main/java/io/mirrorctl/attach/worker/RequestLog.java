@@ -21,8 +21,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies each
  * request directly into the shared memory, so a request is never lost when the worker dies. The
- * state of a slot changes with a single write to memory. Everything that a slot's new state depends
- * on is written to memory before that state becomes visible.
+ * state of a slot changes with a single write to memory. The slot's other fields are written first, so they are valid when the new state becomes visible.
  *
  * <p>The last slots and pages of the log are a reserve that never holds acknowledged writes. The
  * reserve keeps the device working even if the rest of the log is full of writes that the array has

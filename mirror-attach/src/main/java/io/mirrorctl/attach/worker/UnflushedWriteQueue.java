@@ -69,8 +69,7 @@ final class UnflushedWriteQueue {
   }
 
   /**
-   * Returns whether a write, discard or zeroing request may be sent now. If the request must wait
-   * for an overlapping request, it is queued again when that request has ended.
+   * Returns whether a write, discard or zeroing request may be sent now. If an overlapping request blocks it, it is queued again when the blocking request completes.
    */
   boolean takeTurn(KernelRequest change) {
     List<KernelRequest> others = index.overlapping(change);
@@ -208,9 +207,7 @@ final class UnflushedWriteQueue {
 
   /**
    * Returns a counter that increases whenever a replayed write is removed from the request log. If
-   * the counter changes during a read, the read must be repeated. The read may have missed the
-   * replayed data, by accessing the disks before the data arrived there and the log after the data
-   * was removed.
+   * the counter changes during a read, the read must be repeated. It may have missed the write twice: on the disks before the replay, and in the log after the removal.
    */
   long generation() {
     return generation;

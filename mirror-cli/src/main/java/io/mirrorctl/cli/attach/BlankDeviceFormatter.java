@@ -16,8 +16,7 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The implementation of {@code attach --mkfs}. A device is formatted only if a read confirms that
- * the device is blank. The absence of a known signature is not sufficient, because a damaged file
+ * The implementation of {@code attach --mkfs}. A device is formatted only if a read confirms that it is blank. The absence of a known signature is not sufficient, because a damaged file
  * system may also lack a signature.
  */
 record BlankDeviceFormatter(String type) {

@@ -25,8 +25,7 @@ import java.util.TreeSet;
 import java.util.function.Consumer;
 
 /**
- * The installer that brings the files and systemd units of a host to the desired state. The
- * installer detects all conflicts before making the first change. The installer records the setup
+ * The installer that brings the files and systemd units of a host to the desired state. It detects all conflicts before making the first change. It records the setup
  * state before starting any service, so the operator can complete an interrupted run by repeating
  * the command.
  */

@@ -21,8 +21,7 @@ import java.util.Optional;
  */
 final class DemoMultipathClient implements Closeable {
   /**
-   * The delay between a broken connection and the retry of its command on another path, as the
-   * manual requires of initiators.
+   * How long to wait after a connection breaks before retrying its command on another path. The mirrorctl manual requires initiators to wait this long.
    */
   private static final Duration RECOVERY = Duration.ofSeconds(5);
 

@@ -24,8 +24,7 @@ final class NodeFailureScenario {
   private static final int SECONDS_TO_WATCH = 2;
 
   /**
-   * The lowest resync speed limit that the demo sets. This limit is higher than the speed that an
-   * array guarantees for a resync while clients are active.
+   * The lowest resync speed limit that the demo sets. It is above the minimum resync rate, which an array maintains even while clients are active.
    */
   private static final long MIN_SPEED = 16L << 20;
 

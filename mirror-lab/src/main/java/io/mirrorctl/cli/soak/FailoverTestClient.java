@@ -10,10 +10,7 @@ import java.util.concurrent.CompletionException;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A test client that moves from node to node. If the client's requests fail on one node, the client
- * switches to another node. Before switching, the client waits until the other nodes report that
- * the failed node's incarnation has left the cluster. The wait is necessary because, until the
- * incarnation has left, the failed node may still execute the client's last requests.
+ * A test client that moves from node to node. If its requests fail on one node, it waits until the other nodes report that the failed node has left the cluster, and then switches to one of them. Until the failed node has left, it may still execute the client's last requests.
  */
 public abstract class FailoverTestClient implements AutoCloseable {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
@@ -58,8 +55,7 @@ public abstract class FailoverTestClient implements AutoCloseable {
   }
 
   /**
-   * The test client's connection to a node, or whatever serves as a connection. Each connection
-   * belongs to a single incarnation of the node.
+   * The test client's connection to one incarnation of a node.
    */
   public interface Visit extends AutoCloseable {
     /**

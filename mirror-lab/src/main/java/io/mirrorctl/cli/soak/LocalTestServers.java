@@ -14,7 +14,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A set of nodes and disk servers that run as separate processes on this host, for a test or
- * demonstration. ZooKeeper runs in this process, so that ZooKeeper survives the death of any node.
+ * demonstration. ZooKeeper runs in this process, so that it survives the death of any node.
  *
  * <p>Threading: any thread. Nothing can be started after the set is closed.
  */

@@ -81,8 +81,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
   }
 
   /**
-   * Connects to the array through a node. The connection does not retry, so a request fails if the
-   * node does not serve the request.
+   * Connects to the array through a node. The connection does not retry, so a request fails if the node does not serve it.
    */
   public final NbdDevice open(int node) throws IOException {
     return NbdDevice.connect(
@@ -142,7 +141,7 @@ public abstract class SoakNodeConnections implements AutoCloseable {
 
   /**
    * Returns whether another node reports that the given incarnation of a node no longer accesses
-   * the array. A node stops accessing the array when the node leaves the cluster or abandons the
+   * the array. A node stops accessing the array when it leaves the cluster or abandons the
    * array.
    */
   public final boolean isOut(Incarnation incarnation) throws InterruptedException {

@@ -8,8 +8,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A soak test client that reads and verifies all data that the other clients write. The client
- * connects to each node in turn.
+ * A soak test client that reads and verifies all data that the other clients write. It repeatedly connects to a random node.
  */
 public final class SoakVerifyingReader {
   private static final int READS_PER_VISIT = 200;

@@ -13,9 +13,7 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A soak test client that writes its blocks from several threads over one connection. The client
- * records which writes were acknowledged. The client sends plain writes, durable writes and
- * flushes. After disconnecting from a node, the client reads all its blocks through another node.
+ * A soak test client that writes its blocks from several threads over one connection. It sends plain writes, durable writes and flushes, and records which writes were acknowledged. After disconnecting from a node, the client reads all its blocks through another node.
  */
 public final class SoakWriteClient extends FailoverTestClient {
   private static final int THREADS = 4;

@@ -20,7 +20,7 @@ import org.jspecify.annotations.Nullable;
  * target has no {@code IscsiTargetMultipathMode} and is served by one head at a time. A multi-head
  * target has a multipath mode and is served by several heads concurrently.
  *
- * <p>Threading: one thread at a time modifies the registry, and any thread may read the registry.
+ * <p>Threading: one thread at a time modifies the registry, and any thread may read it.
  */
 public final class TargetRegistry {
   private final String node;
@@ -43,8 +43,7 @@ public final class TargetRegistry {
   private volatile boolean isHead;
 
   /**
-   * A check that returns whether this node's lease is valid. The check refers to the lease under
-   * which the node most recently served targets. The check is kept after the targets are closed,
+   * Checks whether the lease under which this node last served targets is still valid. It is kept after the targets are closed,
    * because sessions and logins may still be running.
    */
   private volatile BooleanSupplier hasLease = () -> true;

@@ -44,8 +44,7 @@ interface TargetStore extends Closeable {
   LunRecordStore lun(UUID array);
 
   /**
-   * Returns the sequence number of the array's LUN label that this node used last. This node uses a
-   * label either by writing it to the array's disks or by adopting one that it finds there. Any
+   * Returns the sequence number of the last LUN label that this node wrote to the array's disks or adopted from them. Any
    * label with a lower number is obsolete, even if the array is no longer mapped as a LUN. Returns
    * 0 if this store does not keep its LUN records in labels on the disks.
    */

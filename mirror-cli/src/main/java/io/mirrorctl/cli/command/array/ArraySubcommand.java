@@ -49,8 +49,7 @@ abstract class ArraySubcommand extends NodeSubcommand {
   }
 
   /**
-   * Sends the request and waits for the response. During the wait, this method shows the progress
-   * of the node's copy or comparison.
+   * Sends the request and waits for the response. During the wait, this method shows the progress of the resync, rebuild or check.
    */
   final <T> T follow(Console console, NodeRequest<T> request)
       throws IOException, InterruptedException {

@@ -174,8 +174,7 @@ public final class CheckCommand extends NodeSubcommand {
   }
 
   /**
-   * Runs the check with a request type that older nodes understand. The node may still run the old
-   * release, because the monthly check can start between an upgrade and the node's restart.
+   * Runs the check with a request type that older nodes understand. The node may still run an old release, because the monthly check can start between an upgrade and the node's restart.
    */
   private ScrubResult scrub(Console console, NodeRequest.Scrub request)
       throws IOException, InterruptedException {

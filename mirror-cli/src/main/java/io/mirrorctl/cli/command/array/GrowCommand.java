@@ -32,7 +32,7 @@ public final class GrowCommand extends ArraySubcommand {
   private static final int MIN_ARRAY_BYTES = 4096;
 
   /**
-   * The largest factor by which a size without a unit may shrink the array. A larger shrink is
+   * The largest factor by which the array may shrink if {@code --size} is given without a unit. A larger shrink is
    * refused even with --force.
    */
   private static final int IMPLAUSIBLE_SHRINK_FACTOR = 64;

@@ -210,8 +210,7 @@ public record NodeConfigFile(
   }
 
   /**
-   * Returns the message with locations appended. For each option that the message mentions, the
-   * location says where the configuration file sets that option.
+   * Appends to an error message the file and line of each setting that the message mentions.
    */
   public String withLocations(String message) {
     String places =

@@ -20,9 +20,7 @@ import java.util.function.LongConsumer;
 
 /**
  * A byte-by-byte comparison of the members' data areas. All members are read concurrently, and the
- * reads run several pieces ahead of the comparison. The comparison skips a range if all members
- * report the range as zeroes. If a member cannot read a sector, the comparison reports the sector
- * and continues.
+ * reads run several pieces ahead of the comparison. A range is skipped if all members report it as zeroes. An unreadable sector is reported, and the comparison continues.
  */
 final class DiskComparison {
   private static final int SECTOR = SectorRange.SECTOR_BYTES;

@@ -59,7 +59,7 @@ final class MemberDataReader {
             sectors -> bad.add(Range.closedOpen(sectors.startBytes(), sectors.end() * SECTOR)));
   }
 
-  /** Returns the maximum length of one read in bytes, for any alignment. */
+  /** Returns the maximum length of one read in bytes, leaving room to align both ends to device blocks. */
   int longestRead() {
     BlockSpan span = span(0, SECTOR);
     return Math.min(AlignedBuffers.LARGEST, device.blockSizes().maximum()) - 2 * span.block();

@@ -20,8 +20,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * The manager that runs the node in this process, from startup until a signal terminates the
- * process. If a signal arrives during startup, the node finishes assembling the current array and
+ * Starts the node in this process, and stops it when a signal terminates the process. If a signal arrives during startup, the node finishes assembling the current array and
  * then stops. The wait for that array has a time limit, because assembling it may depend on other
  * nodes and may never finish.
  */

@@ -28,9 +28,7 @@ final class StateDirectory {
   }
 
   /**
-   * Returns the state directory that is actually in use. Container images of earlier releases used
-   * {@code ours} as the home directory. An earlier image therefore kept its state in a subdirectory
-   * of {@code ours}.
+   * Returns the state directory that is actually in use. Container images of earlier releases used the given directory as their home directory, so their state is in its subdirectory {@code .local/state/mirrorctl}.
    */
   static Path inUse(Path ours) {
     Path earlier = ours.resolve(IN_HOME).resolve("mirrorctl");

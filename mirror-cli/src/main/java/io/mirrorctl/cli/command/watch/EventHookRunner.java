@@ -24,8 +24,7 @@ import org.jspecify.annotations.Nullable;
  * A runner that executes a shell command for each event. The commands run one at a time and in
  * order, and each command receives its event on standard input. Commands run asynchronously,
  * because a node disconnects a listener that blocks the event stream. When the queue is full, the
- * runner drops and counts further events. A separate event later reports the number of dropped
- * events to the command. A command's failure is reported and has no other effect.
+ * runner drops and counts further events. Once the queue is empty, the command receives one event that says how many were dropped. A command's failure is reported and has no other effect.
  *
  * <p>Threading: thread-safe.
  */

@@ -49,7 +49,7 @@ final class NodeWatchdog implements AutoCloseable {
   }
 
   /**
-   * Reports the node if it has been silent for too long, and then pings the node. The ping can
+   * Reports the node if it has been silent for too long, and then pings it. The ping can
    * block.
    */
   void check() {
@@ -94,7 +94,7 @@ final class NodeWatchdog implements AutoCloseable {
   }
 
   /**
-   * Handles the end of the event stream. If the node still responds, the node is alive and has only
+   * Handles the end of the event stream. If the node still responds, it is alive and has only
    * disconnected this client.
    */
   void disconnected() {

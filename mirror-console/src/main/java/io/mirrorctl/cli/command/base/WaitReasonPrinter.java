@@ -14,8 +14,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A monitor that shows the user why a command is waiting on a node. The monitor prints the first
- * note after two seconds, and prints another note whenever the reason changes. The caller must
+ * A monitor that shows the user why a command is waiting on a node. It prints the first note after two seconds, and another whenever the reason changes. The caller must
  * close the monitor when the node has responded.
  */
 public final class WaitReasonPrinter implements AutoCloseable {
