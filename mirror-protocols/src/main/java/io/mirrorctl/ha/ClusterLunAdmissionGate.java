@@ -21,13 +21,13 @@ import java.util.function.LongPredicate;
 
 /**
  * The gate that admits SCSI commands to a logical unit that several heads serve concurrently. A
- * gate is a cluster lock that a head must hold to admit commands. The gate ensures that this head's
+ * gate is a cluster lock that a head must hold to admit commands. It ensures that this head's
  * copy of the LUN record is current whenever commands are admitted; see docs/protocols/heads.md.
  *
  * <p>If a head disappears, the LUN record cannot change until that head is confirmed dead and
  * another node has taken over its bitmap slot. Otherwise, a write from the dead head could take
  * effect after the LUN record has changed. Commands keep running while a change to the LUN record
- * is waiting. After the takeover, everything that the dead head's sessions held is released.
+ * is waiting. After the takeover, the resources of the dead head's sessions are released.
  *
  * <p>The head admits commands only if the node's lease is valid. A command may still complete after
  * the lease has expired. The head therefore checks {@link IscsiHeadGroupMembership#hasLease}

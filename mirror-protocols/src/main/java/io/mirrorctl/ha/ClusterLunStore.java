@@ -70,8 +70,7 @@ final class ClusterLunStore implements LunRecordStore {
   }
 
   /**
-   * Loads a record that must exist. If the record is missing, this method waits briefly, because
-   * another head may be about to restore the record from its own copy.
+   * Loads a record that must exist. If it is missing, this method waits briefly, because another head may be about to restore it from its own copy.
    *
    * @throws LostException if no head restores the record
    */

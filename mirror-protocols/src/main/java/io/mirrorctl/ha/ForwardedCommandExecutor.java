@@ -34,8 +34,7 @@ import org.jspecify.annotations.Nullable;
  * waiting for the result. With each command, the other head reports how long the initiator is
  * certain to wait (the validity period). Each command also carries a deadline for starting it. This
  * head sends pings to the other head, and each forwarded command identifies the latest ping that
- * has arrived there. A command's validity period and start deadline are both measured from the
- * moment this head sent the ping that the command identifies.
+ * has arrived there. The validity period and the start deadline are both measured from the moment this head sent that ping.
  *
  * <p>Threading: {@link #received} is called by the reader thread. Commands that arrive together
  * start together. If a command has to block, it gets its own thread.
@@ -176,8 +175,7 @@ final class ForwardedCommandExecutor {
     private volatile boolean begun;
 
     /**
-     * Whether this head serves a command that was forwarded to it as the presumed owner of the
-     * command's block range. The value is null if the command was forwarded for any other reason.
+     * This head's decision on a visit, which is a command forwarded to the presumed owner of its block range. The value is null for other commands.
      */
     private volatile @Nullable Visit visit;
 

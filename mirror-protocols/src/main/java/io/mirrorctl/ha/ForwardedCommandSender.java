@@ -69,8 +69,7 @@ final class ForwardedCommandSender {
   private static final long MAX_VALIDITY_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   /**
-   * The time after which a command is overdue if it was forwarded to the head that owns its block
-   * range. An overdue command indicates that the other head is waiting for a stalled disk.
+   * How long the owner of a block range may take to answer a forwarded command before it counts as overdue. An overdue command indicates that the other head is waiting for a stalled disk.
    */
   private static final long VISIT_OVERDUE_NANOS = TimeUnit.SECONDS.toNanos(1);
 
@@ -88,22 +87,17 @@ final class ForwardedCommandSender {
   private final AtomicLong last = new AtomicLong();
 
   /**
-   * The sessions that have been announced to the other head, each with the number by which the
-   * other head identifies the session.
+   * The sessions that have been announced to the other head, each with its ID on the interlink.
    */
   private final Map<NexusSession, Long> announced = new ConcurrentHashMap<>();
 
   /**
-   * Whether the other head may support forwarding a command to the head that owns the command's
-   * block range. A command that is forwarded to the owner of its range is called a visit. A head
-   * that runs an earlier release does not forward such commands, but takes ownership of the range
-   * itself.
+   * Whether the other head is assumed to support visits, which are commands forwarded to the owner of their block range. Earlier releases do not forward such commands, but take ownership of the range instead.
    */
   private volatile boolean knowsVisits = true;
 
   /**
-   * Whether the last poll found that the other head is late in answering a command for a range that
-   * it has locked. While this flag is set, this head locks ranges itself instead of forwarding
+   * Whether the last poll found that a command forwarded to the holder of a range lock is overdue. While this flag is set, this head locks ranges itself instead of forwarding
    * commands to the head that holds the lock.
    */
   private volatile boolean isHeldUp;
@@ -443,8 +437,7 @@ final class ForwardedCommandSender {
     }
 
     /**
-     * Processes the outcome of a command that was forwarded to the head that owns the command's
-     * range. Returns whether this head must execute the command itself.
+     * Processes the outcome of a command that was forwarded to the owner of its block range. Returns whether this head must execute the command itself.
      */
     private boolean hasFailed(ForwardedCommandResult end) {
       if (end.visit() == null) {

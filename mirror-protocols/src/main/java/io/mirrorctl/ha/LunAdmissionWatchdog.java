@@ -21,8 +21,7 @@ import java.util.concurrent.TimeUnit;
  * A watchdog that ejects other heads from the cluster if they keep this head waiting too long for a
  * LUN's cluster lock (the gate). Because initiators retry their commands, the watchdog adds up the
  * waits of successive attempts to change the LUN record. The total is reset when a node joins or
- * leaves. A membership change suspends I/O, and that I/O may also be waiting for a dead node's
- * resources.
+ * leaves. The lock holder is then not to blame for the delay, because its I/O is suspended or may be waiting for a dead node's resources.
  *
  * <p>Threading: only one thread may wait at a time; {@link #viewChanged} may be called from any
  * thread.

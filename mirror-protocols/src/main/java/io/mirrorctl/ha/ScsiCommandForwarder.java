@@ -21,8 +21,7 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The SCSI command forwarder for proxy mode. The forwarder listens on the interlink, which connects
- * the two heads (nodes). The forwarder sends this head's incoming commands to the other head, and
+ * The SCSI command forwarder for proxy mode. It listens on the interlink, which connects the two heads (nodes). It sends this head's incoming commands to the other head, and
  * executes the commands that the other head sends.
  *
  * <p>Threading: safe to call from any thread. A forwarded command that has to block uses a thread
@@ -63,7 +62,7 @@ public final class ScsiCommandForwarder
 
   /**
    * Returns whether initiators should use the path through this head. The result remains true
-   * during a brief outage of the interlink. During a brief outage, initiators receive BUSY and
+   * during a brief outage of the interlink, in which initiators receive BUSY and
    * retry.
    */
   public boolean isReachable() {

@@ -20,8 +20,7 @@ final class DataOutTransfer {
 
   /**
    * Whether the last PDU of the current sequence has arrived. This field is written after the other
-   * fields and read before them. Because this field is written last, a PDU that arrives before the
-   * next sequence is fully set up is not accepted as part of it.
+   * fields and read before them. That order keeps the reader thread from accepting a PDU for a sequence that is only partly initialized.
    */
   private volatile boolean over;
 

@@ -36,8 +36,7 @@ final class InitiatorLivenessLease {
   private final Env env;
 
   /**
-   * The time at which the target sent the most recent message that the initiator is known to have
-   * received.
+   * The start of the current lease period: the send time of the latest message known to have reached the initiator.
    */
   private volatile DualClockTimestamp seen;
 

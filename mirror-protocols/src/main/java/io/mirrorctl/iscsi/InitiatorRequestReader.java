@@ -18,8 +18,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A reader that takes an initiator's requests from the stream and returns them when they are ready
- * to execute. The reader holds back a command until all its data has arrived. The reader returns a
- * write only if the {@link InitiatorLivenessLease} is valid.
+ * to execute. It holds back a command until all its data has arrived, and returns a write only if the {@link InitiatorLivenessLease} is valid.
  *
  * <p>Threading: used by one thread at a time. The reader blocks only to wait for the initiator,
  * never to wait for memory.
@@ -30,7 +29,7 @@ final class InitiatorRequestReader {
 
   /**
    * The maximum number of tasks in a session. The limit is the size of the command window plus an
-   * allowance for immediate commands, because the window does not count immediate commands.
+   * allowance for immediate commands, which the window does not count.
    */
   private static final int MAX_TASKS = CommandWindow.SIZE + 32;
 

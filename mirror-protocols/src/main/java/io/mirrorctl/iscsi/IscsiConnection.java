@@ -197,8 +197,7 @@ final class IscsiConnection
 
   /**
    * Waits for this connection to release all its resources. The wait ends early if the deadline
-   * passes. The wait also ends once it is known that this connection was still open when the {@code
-   * later} connection arrived.
+   * passes. It also ends if this connection turns out to have been open when {@code later} was accepted, which shows that the initiator had not abandoned it.
    */
   void awaitClosedOrKnownOpen(IscsiConnection later, long until) throws InterruptedException {
     while (!line.wasOpenAfter(later.arrival) && server.env().ticker().read() - until < 0) {

@@ -32,7 +32,7 @@ import java.util.function.Consumer;
  *
  * <p>Failure: the behavior or failure of one initiator does not affect other initiators. The server
  * disconnects an initiator that violates the protocol, stalls in the middle of a message or does
- * not read its responses. The server logs one line for the disconnection.
+ * not read its responses. Each such disconnection is logged once.
  */
 public final class IscsiServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(IscsiServer.class.getName());
@@ -187,7 +187,7 @@ public final class IscsiServer implements Closeable {
   }
 
   /**
-   * Stops the server. The server stops accepting logins, waits up to {@link IscsiConfig#drainLimit}
+   * Shuts the server down. It stops accepting logins, waits up to {@link IscsiConfig#drainLimit}
    * for commands in flight to complete, and then closes every connection. When this method returns,
    * no logical unit is in use.
    */

@@ -50,8 +50,7 @@ final class IscsiSession
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(1);
 
   /**
-   * A listener for the lifecycle events of a session. The code that starts the session implements
-   * this interface.
+   * A listener for the lifecycle events of a session, implemented by the connection that starts it.
    */
   interface LifecycleListener {
     /** Called when the session is about to end for a reason other than a logout. */

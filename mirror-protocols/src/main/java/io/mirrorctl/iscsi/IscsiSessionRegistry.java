@@ -8,7 +8,7 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * The registry of a server's sessions. The registry allows only one session for each pair of
+ * The registry of a server's sessions. It allows only one session for each pair of
  * initiator port and target portal group.
  *
  * <p>Threading: thread-safe.
@@ -36,7 +36,7 @@ final class IscsiSessionRegistry {
 
   /**
    * Registers a connection. An existing connection with the same endpoints is terminated first,
-   * because the initiator has abandoned the old connection. When this method returns true, no
+   * because the initiator has abandoned it. When this method returns true, no
    * command of the old connection is in flight.
    *
    * @return false if the old connection did not close in time
@@ -57,8 +57,7 @@ final class IscsiSessionRegistry {
   }
 
   /**
-   * Waits until the target has cleaned up the sessions that the initiator closed before opening the
-   * given connection. An initiator that closes one session and opens another expects the old
+   * Delays a login until the initiator's previously closed sessions have been cleaned up. An initiator that closes one session and opens another expects the old
    * session's resources to be free. While an old connection is busy, the target cannot always tell
    * whether the initiator has closed it. The wait for a busy connection is limited to {@link
    * #CLOSE_CHECK_TIMEOUT}.

@@ -21,8 +21,7 @@ public interface IscsiTargetLookup {
   List<Offer> offersFor(String initiator);
 
   /**
-   * Returns whether the target is not served by this node at present, although the initiator has
-   * permission to use it. If the result is true, the initiator should retry later or at another
+   * Returns whether the initiator may use the target, but this node is not currently serving it. If the result is true, the initiator should retry later or at another
    * portal.
    */
   default boolean isTemporarilyUnavailable(String target, String initiator) {

@@ -72,7 +72,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   /** The total number of data bytes that the command receives from the initiator. */
   private final long takes;
 
-  /** The number of bytes that the completed pieces of the data transfer have moved. */
+  /** The number of data bytes transferred before the current piece. */
   private volatile long moved;
 
   /** The number of bytes that the initiator must send for the current piece of the transfer. */

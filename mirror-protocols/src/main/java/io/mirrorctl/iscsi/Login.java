@@ -32,8 +32,7 @@ import java.util.random.RandomGenerator;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The state machine for the login phase of one connection. The state machine does not use the
- * socket. Each request gets one response. The login ends with a response that either refuses the
+ * The state machine for the login phase of one connection. It performs no I/O. Each request gets one response. The login ends with a response that either refuses the
  * login or carries the {@link LoginParameters}.
  *
  * <p>Contract: an initiator can log in only to a target that is offered to it, and must first

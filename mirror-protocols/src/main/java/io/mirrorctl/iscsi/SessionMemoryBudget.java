@@ -11,8 +11,7 @@ import java.util.ArrayDeque;
  * in which they request it. The reader thread never waits for memory, because it must keep reading
  * data for commands that already have buffers. Unsolicited data needs a buffer immediately, and
  * therefore has its own budget. Commands with little data never wait for memory. If small commands
- * had to wait, a SCSI reservation command could deadlock with other commands that hold all the
- * memory and are waiting for it.
+ * had to wait, a SCSI reservation command could deadlock, because the commands queued behind it may hold all the memory.
  *
  * <p>Threading: safe to call from any thread.
  */

@@ -37,8 +37,7 @@ final class TaskManagementRequest implements IscsiMessage {
   private boolean found;
 
   /**
-   * The commands that this task management function aborts and that the session has already
-   * dispatched. The list holds command objects rather than tags, because later commands may reuse
+   * The already dispatched commands that this task management function aborts. The list holds command objects rather than tags, because later commands may reuse
    * the tags.
    */
   private List<IscsiTask> tasks = List.of();

@@ -8,8 +8,7 @@ import java.util.function.Function;
 import java.util.function.Predicate;
 
 /**
- * A lock that gives one attached client at a time access to an array. The lock applies across all
- * nodes. The lock also remembers which client held it last. A reconnecting client needs this
+ * A lock that gives one attached client at a time access to an array. It applies across all nodes, and remembers which client held it last. A reconnecting client needs this
  * information, because its view of the data is stale if another client has written in the meantime.
  *
  * <p>Threading: one call at a time.
@@ -49,7 +48,7 @@ public interface ExclusiveClientAttachLock {
     public static final Claim NONE = new Claim(new Client(NO_CLIENT_ID, ""), 0);
 
     /**
-     * A placeholder claim that means that the array's last client is recorded in the cluster rather
+     * A placeholder for an array whose last client is recorded in the cluster rather
      * than on this node. With only this claim, the node cannot rule out that another client has
      * written to the array in the meantime.
      */

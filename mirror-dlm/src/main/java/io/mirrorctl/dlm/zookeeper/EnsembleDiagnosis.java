@@ -93,7 +93,7 @@ final class EnsembleDiagnosis {
                 String.join("; ", findings)));
   }
 
-  /** Returns the exception to report when a server did not implement a request. */
+  /** Returns the exception to report when a server is too old to support a request. */
   StoreException tooOldException() {
     String versions =
         Stream.of(options.connectString().split(",", -1))

@@ -27,8 +27,7 @@ import org.apache.zookeeper.proto.CreateRequest;
  * The current session of an application's ZooKeeper client. The session outlives the store, so the
  * store must explicitly remove its ephemeral znodes and watches when it is closed.
  *
- * <p>Stores must not share the path of an ephemeral znode, even if one store has only tried to
- * create the znode.
+ * <p>Two stores must not use the same ephemeral path, because closing a store deletes every ephemeral znode that it tried to create.
  */
 final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
   private static final Executor RETRY =
@@ -149,8 +148,7 @@ final class ExternalZooKeeperSession implements ZooKeeperSessionHandle {
   }
 
   /**
-   * Deletes znodes from newest to oldest. The order matters because an older znode may act as the
-   * reservation for the names that newer znodes use.
+   * Deletes znodes from newest to oldest. The order matters because an older znode may reserve the names of newer ones, and so must outlive them.
    */
   private void delete(List<String> znodes) {
     if (znodes.isEmpty() || !session.getState().isAlive()) {

@@ -105,16 +105,14 @@ public final class TcpProxy implements AutoCloseable {
   }
 
   /**
-   * Closes the connection when the client sends its next request, so that the server never receives
-   * that request. Pings do not count as requests.
+   * Closes the connection when the client sends its next request, so that the server never receives it. Pings do not count as requests.
    */
   public void loseNextRequest() {
     fault = Fault.LOSE_NEXT_REQUEST;
   }
 
   /**
-   * Closes the connection when the server sends its next response, so that the client never
-   * receives that response. Ping responses do not count.
+   * Closes the connection when the server sends its next response, so that the client never receives it. Ping responses do not count.
    */
   public void loseNextAnswer() {
     fault = Fault.LOSE_NEXT_ANSWER;

@@ -52,10 +52,9 @@ import org.apache.zookeeper.data.Stat;
  * <p>The guarantees of {@link Store} rest on the following properties of ZooKeeper.
  *
  * <ul>
- *   <li>Every commit passes through the leader's log, even a commit that fails. The response to a
- *       commit therefore follows all earlier changes.
+ *   <li>Every commit passes through the leader's log, even a commit that fails. A commit is therefore answered only after all earlier changes have been applied.
  *   <li>On one connection, a server sends watch events before later responses.
- *   <li>A server refuses a session if the session has already seen newer data than the server has.
+ *   <li>A server refuses a session that has already seen newer data than the server has.
  *       A session therefore never sees the znode tree return to an older state.
  *   <li>The leader refuses requests from sessions that have ended. After a session has moved to
  *       another server, the leader also refuses its requests from the old server.
@@ -75,8 +74,7 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * The number of retries that fit into one session timeout, which determines the delay between
-   * retries. A request is retried after this delay if overloaded servers have throttled it.
+   * The session timeout is divided by this value to obtain the delay before a throttled request is retried.
    */
   private static final int RETRIES_PER_SESSION_TIMEOUT = 20;
 

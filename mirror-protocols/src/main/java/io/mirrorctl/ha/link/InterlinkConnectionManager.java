@@ -39,7 +39,7 @@ import org.jspecify.annotations.Nullable;
  * same {@link InterlinkCompatibilitySettings}. The head with the lower node number initiates the
  * connection.
  *
- * <p>The state of the link does not determine which head may execute commands.
+ * <p>Losing the link does not change which head is allowed to execute commands.
  *
  * <p>Threading: safe to call from any thread. The interlink uses three threads of {@link Env#io},
  * and one more while the heads are connected.

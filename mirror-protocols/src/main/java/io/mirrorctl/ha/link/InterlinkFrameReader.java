@@ -17,8 +17,7 @@ import org.jspecify.annotations.Nullable;
  * commands in groups, so that no other thread has to be woken. The reader does not wait for the
  * commands to complete, because measurements showed that waiting causes more system calls.
  *
- * <p>The reader thread can block on a disk while it is submitting commands. If the reader is
- * blocked, {@link #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
+ * <p>The reader thread can block on a disk while it is submitting commands. In that case, {@link #replaceIfBlocked} starts a new reader thread, so that pings are still answered.
  *
  * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link
  * #replaceIfBlocked}.

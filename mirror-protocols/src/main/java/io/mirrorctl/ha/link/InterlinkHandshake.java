@@ -174,8 +174,7 @@ final class InterlinkHandshake {
     /**
      * The version of the interlink protocol, which is independent of the release. Heads with
      * different protocol versions do not connect. To add a feature without changing the version,
-     * announce the feature in a field that earlier releases fill with zeroes. For example, the
-     * READY message announces a feature in a field that used to be zero.
+     * announce it in a field that earlier releases fill with zeroes. The READY message announces support for inline data in this way.
      */
     private static final String VERSION = "2";
 

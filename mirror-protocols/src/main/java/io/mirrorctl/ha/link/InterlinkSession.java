@@ -299,7 +299,7 @@ public final class InterlinkSession implements ConnectionWatchdog.Watched {
 
   /**
    * Returns the number of the last ping received from the other head. This head can quote the ping
-   * number in a message, so that the other head can tell how old the message is at most; see {@link
+   * number in a message, so that the other head can compute an upper bound on the message's age; see {@link
    * #nanosSince}.
    */
   public long lastReceivedPing() {

@@ -16,7 +16,7 @@ final class PingTracker {
   private static final long INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
 
   /**
-   * The link timeout. The timeout is measured from the send time of the last ping that was
+   * The link timeout, measured from the send time of the last ping that was
    * answered.
    */
   private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);

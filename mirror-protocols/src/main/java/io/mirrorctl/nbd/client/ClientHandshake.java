@@ -197,8 +197,7 @@ final class ClientHandshake {
   }
 
   /**
-   * Asks the server to terminate a session that another node has lost its connection to. This
-   * client then disconnects.
+   * Asks the server to terminate the session of a node that has lost its connection, and then disconnects.
    *
    * @throws IOException unless the server that held the session confirms the termination
    */
@@ -243,7 +242,7 @@ final class ClientHandshake {
   }
 
   /**
-   * Sends a vote, and returns whether the server announces its shutdown. May be called repeatedly.
+   * Reports whether this client still needs the disk, and returns whether the server announces its shutdown. May be called repeatedly.
    */
   boolean pollShutdown(Vote vote, Deadline deadline) throws IOException {
     server.extendTo(deadline);

@@ -38,7 +38,7 @@ import tlschannel.TlsChannel;
 /**
  * A plain or TLS connection to a server. The connection is always in non-blocking mode.
  *
- * <p>An interrupt closes a channel only when a thread uses the channel in blocking mode. Any thread
+ * <p>An interrupt closes a channel only in blocking mode. Any thread
  * may therefore write to this socket, even a thread that is being interrupted.
  *
  * <p>Threading: one thread reads and waits, and one thread at a time writes. Any thread may call

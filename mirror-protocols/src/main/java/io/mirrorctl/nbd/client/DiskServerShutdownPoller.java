@@ -30,8 +30,7 @@ final class DiskServerShutdownPoller {
   private final FutureTask<Void> task = new FutureTask<>(this::run, null);
 
   /**
-   * The number of reconnections that had occurred when the server last replied that it does not
-   * support shutdown polling. The poller tries again after each reconnection, because the server
+   * The link's reconnect count when the server last rejected shutdown polling as unsupported. The poller tries again after each reconnection, because the server
    * may have been upgraded.
    */
   private long unsupportedAt = -1;

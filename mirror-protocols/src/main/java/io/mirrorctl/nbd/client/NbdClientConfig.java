@@ -14,10 +14,10 @@ import java.util.Optional;
  * @param connectTimeout the time limit for one connection attempt, including name resolution,
  *     connecting, TLS and negotiation
  * @param requestTimeout the time limit from sending a request to the end of its reply. The client
- *     treats a slower server as lost, because the client cannot predict what that server will do
+ *     treats a slower server as lost, because it cannot predict what that server will do
  * @param retryLimit how long requests wait for a lost connection to be re-established. Requests
  *     fail when the limit expires, or immediately if the limit is zero. If the client detects an
- *     unresponsive host before the request timeout expires, the client adds the rest of that
+ *     unresponsive host before the request timeout expires, it adds the rest of that
  *     timeout to the limit
  * @param readOnly whether the client rejects writes, so that a read-only export is sufficient
  * @param connections the maximum number of connections. The client uses several connections only if
@@ -25,7 +25,7 @@ import java.util.Optional;
  *     connections
  * @param node this client's identity as a cluster node, if the client shares the device with other
  *     nodes. Other nodes may also have written to a shared device. A node therefore reports every
- *     broken connection as a possible loss of writes, unless the node knows that the server has
+ *     broken connection as a possible loss of writes, unless it knows that the server has
  *     lost nothing
  * @param user the human-readable name of a client that is not a cluster node. A disk server that
  *     receives the name prevents other clients from writing. If the name is empty, the client is

@@ -21,10 +21,9 @@ import org.jspecify.annotations.Nullable;
  * connections.
  *
  * <p>Threading: the calling thread creates the request. The caller either waits for completion or
- * supplies a {@link Transfer}, which is notified on completion. The connection that accepted the
- * request owns the request until completion. When there is no connection, the {@link
- * ReconnectingServerLink} owns the request. The request uses the caller's buffer directly, and
- * never accesses the buffer after completion.
+ * supplies a {@link Transfer}, which is notified on completion. The connection that accepted the request owns it until completion. When there is no connection, the {@link
+ * ReconnectingServerLink} owns it. The request uses the caller's buffer directly, and
+ * never accesses it after completion.
  */
 final class NbdRequest {
   /** The reason why a request failed. */

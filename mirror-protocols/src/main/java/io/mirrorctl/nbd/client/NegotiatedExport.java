@@ -51,7 +51,7 @@ record NegotiatedExport(
   /**
    * Returns whether the client can safely reset a connection. A reset is safe only if the server
    * gives two guarantees. First, the server never executes the original request after the client
-   * has resent that request. Second, the server reports in the next session whether unflushed
+   * has resent it. Second, the server reports in the next session whether unflushed
    * writes may have been lost.
    */
   boolean toleratesResets() {
@@ -101,8 +101,7 @@ record NegotiatedExport(
 
   /**
    * Returns whether discarded ranges can be made to read as zeroes. NBD does not guarantee that a
-   * trimmed range reads as zeroes, so the client discards a range by zeroing it. The server must
-   * still support trim, because that shows that it can deallocate storage.
+   * trimmed range reads as zeroes, so the client discards a range by zeroing it. Trim support is still required, as evidence that the server can deallocate storage.
    */
   boolean discardsToZeroes() {
     return has(NbdProtocolConstants.FLAG_SEND_TRIM)

@@ -17,13 +17,12 @@ import java.util.function.BiPredicate;
 import java.util.zip.CRC32C;
 
 /**
- * A test oracle that checks invariant I13 on the raw bytes of the disks. Invariant I13 says that a
+ * A test oracle that checks invariant I13 on the raw bytes of the disks. I13 says that a
  * valid checksum must match the block on every in-sync member. The oracle shares no code with the
  * implementation under test.
  *
  * <p>A block's checksum is valid if three conditions hold. First, all in-sync members have the
- * checksum flag in their superblocks. Second, the block's chunk is not marked dirty, and the
- * block's checksum page is not marked outdated, in any slot on any member. Third, the newest valid
+ * checksum flag in their superblocks. Second, no slot on any member marks the block's chunk as dirty or its checksum page as outdated. Third, the newest valid
  * copy of the checksum page contains the checksum.
  *
  * <p>The oracle caches disk contents until {@link #changed} reports a change.
@@ -87,7 +86,7 @@ public final class ChecksumOracle {
   }
 
   /**
-   * Checks invariant I13. If the invariant is violated, throws an error that names the block and
+   * Checks that every valid checksum matches its block on all in-sync members (I13). Otherwise, throws an error that names the block and
    * the disk.
    */
   public void check(List<SimDisk> inSync) {

@@ -82,8 +82,7 @@ public final class SectorOracle {
 
   /**
    * Records that a node died in the middle of writing this sector. If a member disk is also lost,
-   * the interrupted write may vanish even though a read has already returned its data. Invariant
-   * I10 makes no promise for the case in which a node dies and a member disk is lost too.
+   * the interrupted write may vanish even though a read has already returned its data. The guarantee that reads never go back to older data (I10) does not cover this double failure.
    */
   public void torn(int sector) {
     torn.set(sector, 1);
@@ -91,8 +90,7 @@ public final class SectorOracle {
 
   /**
    * Records that all or part of a member's data is lost. An unacknowledged write may disappear with
-   * the lost data, even if a read has already returned it. Invariant I10 makes no promise about
-   * unacknowledged writes when a member loses data.
+   * the lost data, even if a read has already returned it. The guarantee that reads never go back to older data (I10) does not cover this case.
    */
   public void memberLost() {
     losses.incrementAndGet();

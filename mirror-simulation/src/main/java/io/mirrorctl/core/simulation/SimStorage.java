@@ -11,8 +11,7 @@ import java.util.random.RandomGenerator;
 import java.util.stream.Stream;
 
 /**
- * The content of a simulated disk. The storage holds the current data, which reads return. For each
- * unflushed sector, the storage also holds older versions that a power cut may restore. This class
+ * The content of a simulated disk. It holds the current data, which reads return. For each unflushed sector, it also holds older versions that a power cut may restore. This class
  * is not thread-safe; {@link SimDisk} guards it.
  */
 final class SimStorage {

@@ -24,7 +24,7 @@ import java.util.function.Predicate;
 import java.util.stream.IntStream;
 
 /**
- * A checker that verifies invariants I1 and I2 against the disk contents each time a write takes
+ * A checker that verifies the data and bitmap invariants (I1 and I2) against the disk contents each time a write takes
  * effect. Each in-sync member must hold all acknowledged writes. If in-sync members differ in a
  * chunk, the chunk's bit must be set on each of them, in at least one bitmap slot. The bit may be
  * missing on a member that has had a failure since it was last brought into sync. The checker

@@ -24,15 +24,14 @@ import java.util.SplittableRandom;
 import java.util.UUID;
 
 /**
- * A checker that verifies invariants I13 and I14 when a simulation runs an array with checksums.
+ * A checker that verifies the checksum invariants (I13 and I14) when a simulation runs an array with checksums.
  * Each time a write takes effect, every valid checksum must match its data. The checker tests this
  * condition for the in-sync members as a group, and again for each member individually. No node may
  * report correct data as corrupt.
  *
  * <p>The checker injects corruption only into blocks that have valid checksums. Corrupting any
  * other block would test nothing, because the array is allowed to return or copy data that it
- * cannot verify. During the run, the checker corrupts only blocks that no client writes. The
- * checker injects further corruption when the run {@linkplain #end ends}.
+ * cannot verify. During the run, the checker corrupts only blocks that no client writes. It injects further corruption when the run {@linkplain #end ends}.
  */
 final class ChecksumInvariantChecker {
   static final ChecksumArea AREA =

@@ -7,7 +7,7 @@ import java.util.Map;
 import java.util.function.LongConsumer;
 
 /**
- * A tracker of the time at which each session last renewed its lease. The tracker records each
+ * A tracker of the time at which each session last renewed its lease. It records each
  * renewal as the ZooKeeper servers see it, using the simulation's exact clock.
  */
 final class LeaseRenewalTracker {

@@ -8,7 +8,7 @@ import java.util.Set;
 
 /**
  * A linearizability checker for a sector that all clients write concurrently. The checker records
- * the versions that clients observe. The checker then verifies that the requests could have taken
+ * the versions that clients observe, and then verifies that the requests could have taken
  * effect one at a time. Each request must take effect between its start and its response.
  *
  * <p>Because every write stores unique data, the checker needs only the times at which each write

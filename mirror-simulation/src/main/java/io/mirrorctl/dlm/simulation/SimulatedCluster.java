@@ -178,7 +178,7 @@ final class SimulatedCluster {
     commandDied = true;
   }
 
-  /** Returns whether an operator may be needed to start the array (docs/evidence.md). */
+  /** Returns whether the simulated operator may force a degraded start. This is allowed in the final phase if a node died during an operator's command (docs/evidence.md). */
   boolean needsOperator() {
     return calm && commandDied;
   }
@@ -274,7 +274,7 @@ final class SimulatedCluster {
 
   /**
    * Notifies the test oracle of sectors whose flush failed on one node but succeeded on other
-   * nodes. The power was cut before the node whose flush failed could warn the other nodes. The
+   * nodes. The power was cut before that node could warn the others. The
    * sectors are lost as if the disk had acknowledged a flush without performing it.
    */
   private void recordLossDespiteFlush(SimulatedSharedDisk disk, List<Long> sectors) {

@@ -137,7 +137,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     return life;
   }
 
-  /** Returns whether a check for new connections has been set, which {@link #admits} requires. */
+  /** Returns whether the node has installed the check that verifies the disk's identity after a reconnect. {@link #admits} requires that check. */
   boolean isExpecting() {
     return admission != null;
   }
@@ -177,7 +177,7 @@ final class SimulatedDiskPath implements VolatileCacheDevice {
     shutdownListener = Optional.of(listener);
   }
 
-  /** Returns the listener through which a schedule announces a shutdown of the disk's server. */
+  /** Returns the listener through which a test announces a shutdown of the disk's server. */
   Optional<DiskServerShutdownListener> shutdownListener() {
     return shutdownListener;
   }

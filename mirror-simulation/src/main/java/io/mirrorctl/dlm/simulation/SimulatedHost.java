@@ -177,7 +177,7 @@ final class SimulatedHost {
     return new DegradedStartSafetyCheck(life.orElseThrow().node.lockspaces(), array, witness);
   }
 
-  /** Returns why the current process last refused to start the array from its disks. */
+  /** Returns the reason for the current process's most recent refusal to assemble the array. */
   Optional<String> refusal() {
     return Optional.ofNullable(refusal);
   }
@@ -262,7 +262,7 @@ final class SimulatedHost {
     }
   }
 
-  /** Checks that no node writes the slot of another node before that node's lease has expired. */
+  /** Checks that no other node writes this host's bitmap slot while its lease is valid. */
   private void checkLeft(int slot, Life writer) {
     if (life.isPresent()
         && life.get() != writer

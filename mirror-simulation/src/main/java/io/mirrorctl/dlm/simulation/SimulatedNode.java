@@ -201,9 +201,7 @@ public final class SimulatedNode {
   }
 
   /**
-   * Runs a task on behalf of a thread other than the event loop. If the simulated process is
-   * running, the task runs immediately. If the process is paused, the task runs when the process
-   * resumes. If the process was killed, the task never runs.
+   * Runs a task on behalf of a thread other than the event loop. The task runs immediately if the process is running, on resume if it is paused, and never if it was killed.
    */
   void inProcess(Runnable task) {
     switch (state) {

@@ -16,7 +16,7 @@ import java.util.function.Consumer;
 
 /**
  * A driver that starts the client requests of a simulated node in batches, as the reader thread of
- * a connection does. The driver adds the available requests to a batch and submits them together,
+ * a connection does. It adds the available requests to a batch and submits them together,
  * sometimes after a delay. A second thread reports the completions.
  */
 final class SimulatedRequestBatcher {
@@ -37,8 +37,7 @@ final class SimulatedRequestBatcher {
   private boolean submitScheduled;
 
   /**
-   * Whether the node had no lease when the current request completed. The current request is the
-   * one whose completion is being reported.
+   * Whether the disk request now being reported completed while the node had no lease.
    */
   private boolean unleased;
 

@@ -54,7 +54,7 @@ public final class Simulation {
 
   /**
    * Returns the virtual nanoseconds since the start of the run. This value is the true simulation
-   * time; each node's clock may drift from the true time.
+   * time; each node's clock may drift from it.
    */
   public long nanos() {
     return now;

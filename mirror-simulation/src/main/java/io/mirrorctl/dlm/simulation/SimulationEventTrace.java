@@ -5,8 +5,7 @@ import com.google.errorprone.annotations.FormatString;
 import java.util.function.Consumer;
 
 /**
- * The event log of a simulation run. The log always maintains a hash that distinguishes runs. If a
- * consumer is attached, the log also produces text.
+ * The event log of a simulation run. It always maintains a hash of the events, by which runs can be compared, and also produces text if a consumer is attached.
  */
 final class SimulationEventTrace {
   private final Simulation simulation;

@@ -53,7 +53,7 @@ final class SimulationFaultInjector {
     return count;
   }
 
-  /** Keeps dead nodes from restarting until {@link #heal}. */
+  /** Stops this injector from restarting dead nodes. */
   void deadStay() {
     deadStay = true;
   }

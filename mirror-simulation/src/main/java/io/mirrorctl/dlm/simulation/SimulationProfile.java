@@ -455,8 +455,7 @@ public record SimulationProfile(
 
   /**
    * Returns whether nodes re-add disks automatically. In profiles without automatic re-add, the
-   * simulated operator re-adds disks almost immediately. The operator's quick re-add produces more
-   * races than the delayed automatic re-add.
+   * simulated operator re-adds disks almost immediately. That exercises more race conditions than automatic re-add, which waits first.
    */
   boolean reAddsAutomatically() {
     return isUnattended()

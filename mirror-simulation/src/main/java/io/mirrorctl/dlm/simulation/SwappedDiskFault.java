@@ -29,7 +29,7 @@ final class SwappedDiskFault {
    */
   private static final Duration OLD = Duration.ofSeconds(4);
 
-  /** The time that the array needs to stop using a member once it has begun to fail that member. */
+  /** The time that the array needs to stop using a member once it has begun to fail it. */
   private static final Duration SETTLED = Duration.ofSeconds(2);
 
   private final SimulatedCluster world;
