@@ -1,3 +1,5 @@
+package io.mirrorctl.it;
+
 import com.google.common.base.Ticker;
 import io.mirrorctl.net.ConnectionInputBuffer;
 import io.mirrorctl.net.PeerSocket;
@@ -18,66 +20,65 @@ import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLEngine;
 
 /**
- * Measures the least that proxy mode adds to a request of 4 KiB: two threads exchange its messages
- * through TLS, and do nothing else. Prints the processor time of both, by the number of requests
- * that share a write. Add it to the direct way of {@code heads} to get the floor of the proxy rows.
+ * A benchmark of the minimum cost that proxy mode adds to a 4 KiB request. Two threads do nothing but exchange messages over TLS. The benchmark prints their combined CPU time per request for each batch size. Adding this time to the direct result of the {@code heads} benchmark gives a lower bound for its proxy results.
  *
  * <pre>
  * openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=bench -keyout key.pem -out cert.pem
- * java -cp mirror-cli/target/mirror-cli.jar it-tests/src/bench/BareLink.java cert.pem key.pem
+ * java -cp mirror-cli/target/mirror-cli.jar \
+ *     it-tests/src/test/java/io/mirrorctl/it/InterlinkTlsBench.java cert.pem key.pem
  * </pre>
  */
-final class BareLink {
+final class InterlinkTlsBench {
   private static final int MESSAGE = 272;
   private static final int DATA = 4096;
   private static final int BYTES = 128 << 10;
   private static final int REQUESTS = 64_000;
 
-  /** The first ones let Java compile. */
+  /** The batch sizes. The first {@link #WARM_UP} entries warm up the JIT compiler. */
   private static final int[] BATCHES = {4, 4, 4, 1, 2, 4, 8, 16};
 
   private static final int WARM_UP = 3;
 
-  private BareLink() {}
+  private InterlinkTlsBench() {}
 
   public static void main(String[] args) throws Exception {
     Path certificate = Path.of(args[0]);
     SSLContext context =
         TlsContexts.server(certificate, Path.of(args[1]), Optional.of(certificate));
-    try (var door = ServerSocketChannel.open()) {
-      door.bind(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0));
-      PeerSocket near = line(SocketChannel.open(door.getLocalAddress()));
-      PeerSocket far = line(door.accept());
+    try (var listener = ServerSocketChannel.open()) {
+      listener.bind(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0));
+      PeerSocket client = configure(SocketChannel.open(listener.getLocalAddress()));
+      PeerSocket server = configure(listener.accept());
       var master =
           new FutureTask<>(
-              () -> exchange(TlsStream.accept(far, context, engine(context, false)), false));
+              () -> exchange(TlsStream.accept(server, context, engine(context, false)), false));
       Thread.ofPlatform().daemon().start(master);
-      long[] asking = exchange(TlsStream.connect(near, engine(context, true)), true);
-      long[] answering = master.get();
-      System.out.println("| requests in one write | processor, us |\n|--:|--:|");
+      long[] clientNanos = exchange(TlsStream.connect(client, engine(context, true)), true);
+      long[] serverNanos = master.get();
+      System.out.println("| requests in one write | CPU time, us |\n|--:|--:|");
       for (int i = WARM_UP; i < BATCHES.length; i++) {
         System.out.printf(
-            "| %d | %.1f |%n", BATCHES[i], (asking[i] + answering[i]) / 1e3 / REQUESTS);
+            "| %d | %.1f |%n", BATCHES[i], (clientNanos[i] + serverNanos[i]) / 1e3 / REQUESTS);
       }
     }
   }
 
-  private static PeerSocket line(SocketChannel socket) throws IOException {
+  private static PeerSocket configure(SocketChannel socket) throws IOException {
     socket.setOption(StandardSocketOptions.TCP_NODELAY, true);
-    var line = new PeerSocket(socket, Ticker.systemTicker());
-    line.readPatiently(true);
-    return line;
+    var peer = new PeerSocket(socket, Ticker.systemTicker());
+    peer.setWaitBeforeRead(true);
+    return peer;
   }
 
-  private static SSLEngine engine(SSLContext context, boolean connects) {
+  private static SSLEngine engine(SSLContext context, boolean isClient) {
     SSLEngine engine = context.createSSLEngine();
-    engine.setUseClientMode(connects);
+    engine.setUseClientMode(isClient);
     return engine;
   }
 
-  /** Returns the nanoseconds that this thread has taken for each size of batch. */
-  private static long[] exchange(TlsStream link, boolean asks) throws IOException {
-    link.widen(BYTES);
+  /** Returns this thread's CPU time in nanoseconds for each batch size. */
+  private static long[] exchange(TlsStream link, boolean isClient) throws IOException {
+    link.enlargeBuffers(BYTES);
     var input = new ConnectionInputBuffer(link, ByteBuffer.allocate(BYTES));
     ByteBuffer out = ByteBuffer.allocate(BYTES);
     long[] spent = new long[BATCHES.length];
@@ -86,7 +87,7 @@ final class BareLink {
       int results = BATCHES[i] * (MESSAGE + DATA);
       long before = ManagementFactory.getThreadMXBean().getCurrentThreadCpuTime();
       for (int done = 0; done < REQUESTS; done += BATCHES[i]) {
-        if (asks) {
+        if (isClient) {
           link.write(out.clear().limit(commands));
           input.skip(results);
         } else {
