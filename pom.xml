@@ -40,10 +40,10 @@
     <picocli.version>4.7.7</picocli.version>
     <jackson.version>3.2.4</jackson.version>
     <slf4j.version>2.0.20</slf4j.version>
-    <!-- the bridge lags behind its API on Central -->
+    <!-- On Maven Central, the latest version of the bridge is older than that of the SLF4J API. -->
     <slf4jBridge.version>2.0.18</slf4jBridge.version>
     <logback.version>1.6.6</logback.version>
-    <!-- of 1.10.0 a part of the POM is not on Central -->
+    <!-- Part of the POM of version 1.10.0 is missing from Maven Central. -->
     <prometheus.version>1.9.0</prometheus.version>
     <tlschannel.version>0.10.1</tlschannel.version>
     <junit.version>5.14.4</junit.version>
@@ -52,7 +52,7 @@
     <archunit.version>1.5.0</archunit.version>
     <curator.version>5.9.0</curator.version>
     <zookeeper.version>3.9.5</zookeeper.version>
-    <!-- a ZooKeeper server needs these two, and its own POM does not pass them on -->
+    <!-- A ZooKeeper server needs these two libraries, but they are not transitive dependencies of ZooKeeper. -->
     <metrics.version>3.2.5</metrics.version>
     <snappy.version>1.1.10.4</snappy.version>
     <xz.version>1.12</xz.version>
@@ -65,18 +65,20 @@
 
     <surefire.version>3.6.1</surefire.version>
     <spotless.version>3.11.0</spotless.version>
-    <!-- the opening is for simulations and tests of interleavings: they schedule virtual threads themselves; on two cores the common
-         pool has one thread, and what tests start side by side would run one after the other -->
+    <!-- The package java.lang is opened for simulations and interleaving tests, which schedule virtual threads
+         themselves. The parallelism is set because the common pool has only one thread on two cores, so tasks that
+         tests start concurrently would run sequentially. -->
     <test.jvmArgs>${test.compiler} --enable-native-access=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED -Djdk.trackAllThreads=false ${test.memory} -Djava.util.concurrent.ForkJoinPool.common.parallelism=8 -Dmirrorctl.log=warn -Dtest.part=${test.part}</test.jvmArgs>
-    <!-- huge pages save a few percent of the time; where the system has none, Java need not say so -->
+    <!-- Huge pages save a few percent of the run time. The warning on systems without them is suppressed. -->
     <test.memory>-Xmx1g -Xms512m -Xmn256m -XX:+UseSerialGC -XX:+UseTransparentHugePages -Xlog:pagesize=off</test.memory>
     <!-- The full seed counts are divided by this number; see Seeds. -->
     <test.part>12</test.part>
-    <!-- compiling better pays only in the long forms -->
+    <!-- The optimizing JIT compiler only pays off in long test runs. -->
     <test.compiler>-XX:TieredStopAtLevel=1 -XX:ReservedCodeCacheSize=128m</test.compiler>
-    <!-- classes side by side: more hide their waits, but each process takes some ten seconds to warm up -->
+    <!-- This many test classes run in parallel. More forks overlap more waiting, but each takes about ten seconds to
+         warm up. -->
     <test.forks>5</test.forks>
-    <!-- so that no class that waits for long comes last -->
+    <!-- The order is chosen so that no slow test class starts last. -->
     <test.order>alphabetical</test.order>
     <test.phase>test</test.phase>
     <test.groups>!slow &amp; !nightly</test.groups>
@@ -217,12 +219,12 @@
         <artifactId>zookeeper</artifactId>
         <version>${zookeeper.version}</version>
         <exclusions>
-          <!-- which log a program writes is its own choice -->
+          <!-- The application chooses its own logging backend. -->
           <exclusion>
             <groupId>ch.qos.logback</groupId>
             <artifactId>*</artifactId>
           </exclusion>
-          <!-- OpenSSL for five systems; ZooKeeper takes Java's TLS unless told otherwise -->
+          <!-- This artifact contains OpenSSL for five platforms, but ZooKeeper uses Java's TLS by default. -->
           <exclusion>
             <groupId>io.netty</groupId>
             <artifactId>netty-tcnative-boringssl-static</artifactId>
@@ -350,12 +352,12 @@
           <configuration>
             <argLine>${test.jvmArgs}</argLine>
             <environmentVariables>
-              <!-- file names may hold any character -->
+              <!-- File names may contain any character. -->
               <LC_ALL>C.UTF-8</LC_ALL>
               <!-- On Debian, an ordinary user's path lacks programs such as mkfs.ext4. -->
               <PATH>${env.PATH}:/usr/sbin:/sbin</PATH>
               <MIRRORCTL_JAVA_OPTS>${test.compiler}</MIRRORCTL_JAVA_OPTS>
-              <!-- never the state of this host's own nodes -->
+              <!-- Tests must never use the state directory of this host's real nodes. -->
               <XDG_STATE_HOME>${project.build.directory}/state/${surefire.forkNumber}</XDG_STATE_HOME>
             </environmentVariables>
           </configuration>
@@ -373,7 +375,7 @@
           </executions>
         </plugin>
         <plugin>
-          <!-- runs inside Maven's own JVM, which must understand the language level -->
+          <!-- Spotless runs in Maven's own JVM, which must support the language level. -->
           <groupId>com.diffplug.spotless</groupId>
           <artifactId>spotless-maven-plugin</artifactId>
           <version>${spotless.version}</version>
@@ -409,7 +411,7 @@
               <goal>select-jdk-toolchain</goal>
             </goals>
             <configuration>
-              <!-- a range, as a plain 25 would match only 25 itself, not 25.0.3 -->
+              <!-- This is a range because a plain 25 would not match 25.0.3. -->
               <version>[25,)</version>
             </configuration>
           </execution>
@@ -424,7 +426,7 @@
           <failOnWarning>true</failOnWarning>
           <compilerArgs>
             <arg>-Xlint:all,-processing</arg>
-            <!-- a compiler that runs for seconds is not worth optimizing: half the CPU time -->
+            <!-- The compiler runs for only seconds, so disabling the optimizing JIT halves its CPU time. -->
             <arg>-J-XX:TieredStopAtLevel=1</arg>
             <arg>-J-XX:+UseSerialGC</arg>
             <arg>-J-XX:CompileThresholdScaling=0.4</arg>
@@ -436,7 +438,7 @@
 
   <profiles>
     <profile>
-      <!-- looks for inputs that break a decoder: mvn verify -Pfuzz -pl mirror-cli -am
+      <!-- This profile searches for inputs that break a decoder: mvn verify -Pfuzz -pl mirror-cli -am
            '-Dtest=*FuzzTest' '-Dtest.groups=!nightly' -Dfuzz.seconds=90 -->
       <id>fuzz</id>
       <dependencies>
@@ -449,7 +451,8 @@
       </dependencies>
     </profile>
     <profile>
-      <!-- mvn package -Prelease: what else is published. mvn package javadoc:aggregate-no-fork -DskipTests -Prelease
+      <!-- mvn package -Prelease builds the additional artifacts that are published.
+           mvn package javadoc:aggregate-no-fork -DskipTests -Prelease
            writes the Javadoc of all modules, with links between them. To publish to a directory: mvn deploy -Prelease
            -DskipTests -Dmaven.install.skip -DaltDeploymentRepository=here::file:///srv/maven
            Both skip the tests, as .ci/run has run them. -->
@@ -510,7 +513,7 @@
       </properties>
     </profile>
     <profile>
-      <!-- for .ci/lint: compiles with Error Prone, which takes five times as long -->
+      <!-- .ci/lint uses this profile to compile with Error Prone, which takes five times as long. -->
       <id>lint</id>
       <properties>
         <!-- picocli initializes the fields that have these annotations. -->

@@ -12,9 +12,9 @@
 
   <properties>
     <maven.deploy.skip>true</maven.deploy.skip>
-    <!-- after the other modules are jars, from which the processes run -->
+    <!-- These tests start processes from the jars of the other modules, so they run after packaging. -->
     <test.phase>integration-test</test.phase>
-    <!-- each starts processes of its own -->
+    <!-- Each fork starts additional processes. -->
     <test.forks>5</test.forks>
   </properties>
 
@@ -41,7 +41,7 @@
       <type>test-jar</type>
       <scope>test</scope>
     </dependency>
-    <!-- what the command needs besides -->
+    <!-- The mirrorctl command also needs these dependencies. -->
     <dependency>
       <groupId>io.mirrorctl</groupId>
       <artifactId>mirror-attach</artifactId>
@@ -110,7 +110,7 @@
         <artifactId>maven-compiler-plugin</artifactId>
         <configuration>
           <compilerArgs combine.children="append">
-            <!-- this module has tests only, so its directory of classes does not exist -->
+            <!-- This module contains only tests, so its main classes directory does not exist. -->
             <arg>-Xlint:-path</arg>
           </compilerArgs>
         </configuration>

@@ -8,14 +8,14 @@
   </parent>
   <artifactId>mirror-cli</artifactId>
   <name>mirror-cli</name>
-  <description>The command mirrorctl</description>
+  <description>The mirrorctl command-line tool</description>
 
   <properties>
     <test.forks>4</test.forks>
   </properties>
 
   <dependencies>
-    <!-- what is optional belongs to the command: programs that embed a node do without it -->
+    <!-- Only the command-line tool needs the optional dependencies. Programs that embed a node do not. -->
     <dependency>
       <groupId>io.mirrorctl</groupId>
       <artifactId>mirror-node</artifactId>
@@ -76,8 +76,8 @@
   <build>
     <plugins>
       <plugin>
-        <!-- A jar that comes out the same keeps its old time. The launcher would take it for outdated, and start another
-             Maven that replaces it under running tests. -->
+        <!-- An unchanged jar keeps its old timestamp unless it is deleted first. The launcher would treat it as
+             outdated and start another Maven build, which would replace the jar while tests are using it. -->
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-clean-plugin</artifactId>
         <executions>
@@ -139,7 +139,7 @@
 
   <profiles>
     <profile>
-      <!-- with -Dmaven.test.skip there are no such jars -->
+      <!-- With -Dmaven.test.skip, the test jars are not built. -->
       <id>tests</id>
       <activation>
         <property>

@@ -8,7 +8,7 @@
   </parent>
   <artifactId>mirror-console</artifactId>
   <name>mirror-console</name>
-  <description>What all commands share: base classes, output formats and progress</description>
+  <description>Base classes, output formats and progress reporting for all commands</description>
 
   <properties>
     <test.forks>1</test.forks>

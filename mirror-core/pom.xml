@@ -11,7 +11,7 @@
   <description>The mirror engine: on-disk format, member I/O, write-intent bitmap, array, resync</description>
 
   <properties>
-    <!-- these compute, while those of other modules wait for sessions, leases and processes -->
+    <!-- These tests are CPU-bound, whereas those of other modules wait for sessions, leases and processes. -->
     <test.forks>4</test.forks>
   </properties>
 

@@ -57,7 +57,7 @@
         <artifactId>maven-compiler-plugin</artifactId>
         <configuration>
           <compilerArgs combine.children="append">
-            <!-- ZooKeeper's classes carry annotations that it does not pass on -->
+            <!-- ZooKeeper's classes use annotations from a library that is not a transitive dependency. -->
             <arg>-Xlint:-classfile</arg>
           </compilerArgs>
         </configuration>
@@ -90,7 +90,7 @@
 
   <profiles>
     <profile>
-      <!-- with -Dmaven.test.skip there are no such jars -->
+      <!-- With -Dmaven.test.skip, the test jars are not built. -->
       <id>tests</id>
       <activation>
         <property>

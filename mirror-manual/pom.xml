@@ -14,7 +14,7 @@
     <maven.install.skip>true</maven.install.skip>
     <maven.deploy.skip>true</maven.deploy.skip>
     <test.forks>1</test.forks>
-    <!-- that of the toolchain -->
+    <!-- This name resolves to the java executable of the toolchain. -->
     <manPages.java>java</manPages.java>
   </properties>
 
@@ -55,7 +55,7 @@
               <goal>exec</goal>
             </goals>
             <configuration>
-              <!-- not in Maven's own JVM, which may be too old -->
+              <!-- The generator runs in a separate process, because Maven's own JVM may be too old. -->
               <executable>${manPages.java}</executable>
               <arguments>
                 <argument>-classpath</argument>
@@ -89,7 +89,7 @@
       </dependencies>
     </profile>
     <profile>
-      <!-- writes the pages under docs/reference that the code gives -->
+      <!-- This profile generates the pages under docs/reference that are derived from the code. -->
       <id>reference</id>
       <build>
         <plugins>
@@ -119,7 +119,7 @@
       </build>
     </profile>
     <profile>
-      <!-- a Maven that runs on such a JDK compiles with it, and no toolchain is selected -->
+      <!-- If Maven itself runs on JDK 25 or newer, it compiles with that JDK and selects no toolchain. -->
       <id>maven-on-our-jdk</id>
       <activation>
         <jdk>[25,)</jdk>

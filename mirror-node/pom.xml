@@ -8,7 +8,7 @@
   </parent>
   <artifactId>mirror-node</artifactId>
   <name>mirror-node</name>
-  <description>The node: arrays in use, alone or in a cluster, and the servers that offer them</description>
+  <description>The node, which runs standalone or clustered arrays and the servers that export them</description>
 
   <dependencies>
     <dependency>
@@ -68,7 +68,7 @@
 
   <profiles>
     <profile>
-      <!-- with -Dmaven.test.skip there are no such jars -->
+      <!-- With -Dmaven.test.skip, the test jars are not built. -->
       <id>tests</id>
       <activation>
         <property>

@@ -8,7 +8,7 @@
   </parent>
   <artifactId>mirror-protocols</artifactId>
   <name>mirror-protocols</name>
-  <description>NBD, SCSI, iSCSI and the interlink of two heads, for any block device</description>
+  <description>NBD, SCSI, iSCSI and the interlink between heads, for any block device</description>
 
   <dependencies>
     <dependency>
@@ -53,7 +53,7 @@
 
   <profiles>
     <profile>
-      <!-- with -Dmaven.test.skip there are no such jars -->
+      <!-- With -Dmaven.test.skip, the test jars are not built. -->
       <id>tests</id>
       <activation>
         <property>

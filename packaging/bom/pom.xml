@@ -2,13 +2,13 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance" xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">
   <modelVersion>4.0.0</modelVersion>
 
-  <!-- without our parent, or whoever imports this would get its versions of everything -->
+  <!-- This POM has no parent, so that projects that import it do not inherit all of the parent's dependency versions. -->
   <groupId>io.mirrorctl</groupId>
   <artifactId>mirrorctl-bom</artifactId>
   <version>0.1.0-SNAPSHOT</version>
   <packaging>pom</packaging>
   <name>mirrorctl-bom</name>
-  <description>The versions of mirrorctl's modules that belong together</description>
+  <description>The bill of materials, which lists compatible versions of mirrorctl's modules</description>
   <licenses>
     <license>
       <name>Apache-2.0</name>
@@ -79,7 +79,7 @@
           <artifactId>maven-deploy-plugin</artifactId>
           <version>3.1.4</version>
         </plugin>
-        <!-- has nothing to do here, and must be known to be called for all modules -->
+        <!-- Spotless has nothing to check here, but must be declared so that it can be invoked for all modules. -->
         <plugin>
           <groupId>com.diffplug.spotless</groupId>
           <artifactId>spotless-maven-plugin</artifactId>
