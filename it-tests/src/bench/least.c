@@ -1,6 +1,7 @@
 /*
- * The least that a server of a mirror has to do: receive requests, hand them to both disks, send answers. One thread, no
- * bitmap, no locks, no checks. `ways connections` shows by it what clients, sockets and disks take by themselves.
+ * A minimal NBD server for a mirror. It receives requests, submits them to the disks and sends replies. It has one
+ * thread and no bitmap, locks or validation. `ways connections` uses it to measure the cost of the clients, sockets and
+ * disks alone.
  *
  *   least SOCKET FILE FILE
  */
@@ -23,7 +24,7 @@
 
 enum { READ, WRITE, DISCONNECT };
 enum { OPT_EXPORT_NAME = 1, OPT_ABORT, OPT_GO = 7, REP_ACK = 1, REP_INFO = 3 };
-enum { BUFFER = 4 << 20, UNDER_WAY = 4096, EVENTS = 256 };
+enum { BUFFER = 4 << 20, MAX_IN_FLIGHT = 4096, EVENTS = 256 };
 static const uint32_t REP_ERR_UNSUP = 1u << 31 | 1;
 
 #define PACKED __attribute__((packed))
@@ -42,28 +43,28 @@ struct PACKED reply {
 
 struct client {
   int socket;
-  int received, answered;     /* bytes in these buffers */
+  int received, answered;     /* the number of bytes in each of the two buffers */
   char *requests, *answers;
-  struct client *next;        /* of those with answers to send */
+  struct client *next;        /* the next client that has replies to send */
 };
 
 struct transfer {
   struct iocb block[2];
-  int left;                   /* disks that have not ended */
+  int left;                   /* the number of disk requests still in flight */
   int is_read;
   uint64_t cookie;
-  uint32_t length, room;
+  uint32_t length, capacity;
   char *data;
   struct client *client;
-  struct transfer *next;      /* of those that are free */
+  struct transfer *next;      /* the next transfer in the free list */
 };
 
-static int disks[2], ends;
+static int disks[2], completion_fd;
 static uint64_t size;
 static aio_context_t context;
 static struct transfer *spare;
 static struct client *answering;
-static struct iocb *waiting[UNDER_WAY];
+static struct iocb *waiting[MAX_IN_FLIGHT];
 static int count;
 
 static void die(const char *what) {
@@ -78,7 +79,7 @@ static void receive(int socket, void *to, size_t bytes) {
 static void deliver(int socket, const char *from, size_t bytes) {
   while (bytes > 0) {
     ssize_t sent = send(socket, from, bytes, MSG_NOSIGNAL);
-    if (sent < 0 && errno != EAGAIN) return; /* it is seen when it is read */
+    if (sent < 0 && errno != EAGAIN) return; /* The next read detects the error. */
     if (sent > 0) from += sent, bytes -= sent;
   }
 }
@@ -113,10 +114,10 @@ static struct transfer *take(uint32_t length) {
   struct transfer *one = spare;
   if (one != NULL) spare = one->next;
   else if ((one = calloc(1, sizeof *one)) == NULL) die("memory");
-  if (one->room < length) {
+  if (one->capacity < length) {
     free(one->data);
     one->data = aligned_alloc(4096, (length + 4095) / 4096 * 4096);
-    one->room = length;
+    one->capacity = length;
     if (one->data == NULL) die("memory");
   }
   return one;
@@ -140,7 +141,7 @@ static void begin(struct client *client, struct request *request) {
         .aio_nbytes = one->length,
         .aio_offset = be64toh(request->offset),
         .aio_flags = IOCB_FLAG_RESFD,
-        .aio_resfd = ends};
+        .aio_resfd = completion_fd};
     waiting[count++] = &one->block[i];
   }
 }
@@ -154,7 +155,7 @@ static void submit(void) {
   count = 0;
 }
 
-/* Begins all requests that have arrived; false if the client has gone. */
+/* Starts all requests that have arrived. Returns false if the client has disconnected. */
 static int serve(struct client *client) {
   ssize_t got = recv(client->socket, client->requests + client->received, BUFFER - client->received, 0);
   if (got <= 0) return got < 0 && errno == EAGAIN;
@@ -165,7 +166,7 @@ static int serve(struct client *client) {
     int whole = sizeof *request + (be16toh(request->type) == WRITE ? be32toh(request->length) : 0);
     if (be16toh(request->type) >= DISCONNECT) return 0;
     if (client->received - done < whole) break;
-    if (count > UNDER_WAY - 2) submit();
+    if (count > MAX_IN_FLIGHT - 2) submit();
     begin(client, request);
     done += whole;
   }
@@ -190,15 +191,15 @@ static void end(struct transfer *one) {
   spare = one;
 }
 
-static void tell_ends(void) {
-  static struct io_event events[UNDER_WAY];
+static void reap_completions(void) {
+  static struct io_event events[MAX_IN_FLIGHT];
   struct timespec now = {0, 0};
-  uint64_t told;
-  if (read(ends, &told, sizeof told) < 0 && errno != EAGAIN) die("eventfd");
-  long ended = syscall(SYS_io_getevents, context, 0L, (long)UNDER_WAY, events, &now);
+  uint64_t counter;
+  if (read(completion_fd, &counter, sizeof counter) < 0 && errno != EAGAIN) die("eventfd");
+  long ended = syscall(SYS_io_getevents, context, 0L, (long)MAX_IN_FLIGHT, events, &now);
   for (long i = 0; i < ended; i++) {
     struct transfer *one = (struct transfer *)events[i].data;
-    if (events[i].res != one->length) die("a disk");
+    if (events[i].res != one->length) die("disk I/O");
     if (--one->left == 0) end(one);
   }
   for (; answering != NULL; answering = answering->next) {
@@ -237,11 +238,11 @@ int main(int arguments, char **argument) {
   size = status.st_size;
   strcpy(address.sun_path, argument[1]);
   int listener = socket(AF_UNIX, SOCK_STREAM, 0), poll = epoll_create1(0);
-  ends = eventfd(0, EFD_NONBLOCK);
-  if (syscall(SYS_io_setup, UNDER_WAY, &context) < 0) die("io_setup");
+  completion_fd = eventfd(0, EFD_NONBLOCK);
+  if (syscall(SYS_io_setup, MAX_IN_FLIGHT, &context) < 0) die("io_setup");
   if (bind(listener, (struct sockaddr *)&address, sizeof address) < 0 || listen(listener, 128) < 0) die(argument[1]);
   await(poll, listener, &listener);
-  await(poll, ends, &ends);
+  await(poll, completion_fd, &completion_fd);
   printf("nbd+unix:///?socket=%s\n", argument[1]);
   fflush(stdout);
   while (1) {
@@ -249,13 +250,13 @@ int main(int arguments, char **argument) {
     int found = epoll_wait(poll, ready, EVENTS, -1);
     for (int i = 0; i < found; i++) {
       void *of = ready[i].data.ptr;
-      if (of == &ends) {
-        tell_ends();
+      if (of == &completion_fd) {
+        reap_completions();
       } else if (of == &listener) {
         struct client *client = admit(listener);
         await(poll, client->socket, client);
       } else if (!serve(of)) {
-        epoll_ctl(poll, EPOLL_CTL_DEL, ((struct client *)of)->socket, NULL); /* requests may still end */
+        epoll_ctl(poll, EPOLL_CTL_DEL, ((struct client *)of)->socket, NULL); /* Requests may still be in flight. */
         shutdown(((struct client *)of)->socket, SHUT_RDWR);
       }
     }
