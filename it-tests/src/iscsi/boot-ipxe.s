@@ -1,5 +1,6 @@
-# The boot sector that `boot ipxe` puts on the LUN. Reads 32 KiB from sector 64, and writes them to the next 64 sectors three
-# times, each time after 9 s. Prints how many ticks each write took; the BIOS counts 18.2 a second.
+# This is the boot sector that `boot ipxe` writes to the LUN. It reads 32 KiB from sector 64, and writes the data to
+# each of the next three ranges of 64 sectors, waiting 9 s before each write. It prints the duration of each write in
+# BIOS ticks (18.2 per second).
 .intel_syntax noprefix
 .code16
 .set ticks, 0x46c
@@ -20,7 +21,7 @@ next:
   add word ptr sector, 64
   mov bx, ds:ticks
 rest:
-  sti # iPXE returns without interrupts
+  sti # iPXE returns with interrupts disabled.
   hlt
   mov ax, ds:ticks
   sub ax, bx
@@ -46,7 +47,7 @@ transfer:
   mov dl, drive
   mov si, offset packet
   int 0x13
-  jc reset # the script misses a line then
+  jc reset # The script detects the error by the missing line of output.
   ret
 
 # Prints AX as a line of four digits.
@@ -73,7 +74,7 @@ drive: .byte 0
 packet:
   .byte 16, 0
   .word 64 # sectors
-  .word 0, 0x1000 # where they are in memory
+  .word 0, 0x1000 # buffer address
 sector:
   .quad 64
 

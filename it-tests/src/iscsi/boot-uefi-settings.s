@@ -1,12 +1,12 @@
-# The settings with which UEFI's own initiator finds the LUN of `boot uefi`, as OVMF keeps variables in flash memory. Their
-# layout is that of EDK2's IScsiDxe and MdeModulePkg. The file `target` has the name of the target.
-.set lasting, 3 # variables that stay, and only UEFI sees
+# These settings direct UEFI's built-in initiator to the LUN of `boot uefi`. They are encoded as OVMF variables in flash
+# memory, with the layout of EDK2's IScsiDxe and MdeModulePkg. The file `target` contains the name of the target.
+.set attributes, 3 # The variables are non-volatile and visible only to UEFI.
 
-# A variable: its name, who uses it, and the data up to `end`.
+# Starts a variable with the given name and vendor GUID. Its data extends to the next `end`.
 .macro variable name:req, owner:req
   .balign 4, 0xff
   .short 0x55aa, 0x3f
-  .long lasting
+  .long attributes
   .fill 28, 1, 0
   .long 2f - 1f, 3f - 2f
   \owner
@@ -40,7 +40,7 @@ variable "I_NAME", initiator
   .string "iqn.2026-01.com.example:uefi"
 end
 
-# else it begins with empty settings
+# Without this variable, the initiator starts with empty settings.
 variable "InitialAttemptOrder", config
   .byte 1, 2, 3, 4, 5, 6, 7, 8
 end
@@ -51,7 +51,7 @@ end
 
 variable "Attempt 1", initiator
   .fill 17, 1, 0
-  .byte 1 # its number
+  .byte 1 # attempt number
   .fill 8, 1, 0
   .ascii "Attempt 1\0\0\0"
 4:
@@ -61,19 +61,19 @@ variable "Attempt 1", initiator
   address
   address # DHCP
   .short 3260
-  .byte 1, 0 # in use, IPv4
+  .byte 1, 0 # enabled, IPv4
   address 10, 0, 2, 15
   .byte 255, 255, 255, 0
   address 10, 0, 2, 2
-  .byte 0, 0 # nothing from DHCP
+  .byte 0, 0 # DHCP disabled
 5:
   .incbin "target"
   .org 5b + 224
   address 10, 0, 3, 1
   .byte 24
   .quad 0 # LUN
-  .short 5000 # ms for a connection
-  .byte 3 # tries
+  .short 5000 # connection timeout in ms
+  .byte 3 # connection attempts
   .fill 6 + 1 + 2 + 16 + 1 + 255, 1, 0
   .fill 1 + 289, 1, 0 # no CHAP
   .byte 0, 1 # active

@@ -1,6 +1,6 @@
-# The program that `boot uefi` puts on the LUN. The file `data` makes it so large that UEFI loads it with a READ of 65,535
-# blocks. If the target refuses that, UEFI tries again with half of them; so the program sends one itself. It prints the CRC
-# of the data as UEFI has loaded them, then that of the blocks.
+# This is the program that `boot uefi` writes to the LUN. The file `data` makes it large enough for UEFI to load it with
+# a READ of 65,535 blocks. If the target rejects that command, UEFI retries with half the length, so the program also
+# sends such a READ itself. It prints the CRC of the data that UEFI loaded, and then the CRC of the blocks that it read.
 .intel_syntax noprefix
 .set boot_services, 96 # in the system table
 .set locate_protocol, 320 # in the boot services
@@ -58,7 +58,7 @@ digit:
   add rsp, 40
   ret
 
-# Puts AL on the serial line.
+# Writes AL to the serial port.
 put:
   mov ah, al
   mov dx, 0x3fd
@@ -83,9 +83,9 @@ command: # READ(10) from block 0
   .byte 0x28, 0, 0, 0, 0, 0, 0, blocks >> 8, blocks & 255, 0
   .balign 8
 packet:
-  .quad 0, 0, 0, 0, 0 # no time limit, data, nothing to write, no sense, command
+  .quad 0, 0, 0, 0, 0 # timeout (none), input buffer, output buffer (none), sense buffer (none), CDB
   .long blocks * 512, 0
-  .byte 10, 0, 0, 0, 0 # bytes of the command; read
+  .byte 10, 0, 0, 0, 0 # CDB length; the direction is read
   .balign 8
 data: .incbin "data"
 end:

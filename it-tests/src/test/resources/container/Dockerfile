@@ -1,4 +1,4 @@
-# What plays beside the image under test, made from it.
+# These helper images for the container tests are derived from the image under test.
 ARG BASE
 FROM ${BASE} AS nbdkit
 USER root
@@ -7,7 +7,7 @@ USER mirrorctl
 ENTRYPOINT ["nbdkit", "--foreground"]
 HEALTHCHECK NONE
 
-# the ZooKeeper of the class path, with the conventions of ZooKeeper's own image
+# This image runs the ZooKeeper server from mirrorctl's class path, with the conventions of the official image.
 FROM ${BASE} AS zookeeper
 COPY zookeeper /usr/local/bin/
 USER root

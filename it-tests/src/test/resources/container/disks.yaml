@@ -1,4 +1,4 @@
-# Three nodes whose members are behind two disk servers, each in a network of its own.
+# Runs three nodes that access their members through two disk servers. Each disk server is on a separate network.
 x-zookeeper: &zookeeper
   image: ${ZOOKEEPER_IMAGE}
   restart: on-failure
