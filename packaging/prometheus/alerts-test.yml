@@ -52,7 +52,7 @@ tests:
               summary: A disk of vol would not survive a restart
               description: Do not restart anything yet. mirrorctl detail vol shows how to save the data.
 
-  - name: a disk fails, and no other takes its place
+  - name: a disk fails and is not replaced
     interval: 15s
     input_series:
       - {series: 'mirrorctl_array_degraded{instance="a:9809", array="vol"}', values: 0x4 1x20}
@@ -66,7 +66,7 @@ tests:
               summary: vol is degraded
               description: mirrorctl detail vol shows the members. Use mirrorctl re-add vol DISK if the failed disk works again, or mirrorctl add vol DISK for a new disk.
 
-  - name: an array fails, another one is gone with its disks, and clients of a third hang
+  - name: an array fails, a second loses its disks, and requests to a third stall
     interval: 15s
     input_series:
       - {series: 'mirrorctl_array_state{instance="a:9809", array="vol", state="failed"}', values: 0 1x20}
@@ -94,7 +94,7 @@ tests:
               summary: Requests to log on a:9809 are stalled
               description: mirrorctl why log shows what is blocking the requests.
 
-  - name: a node dies, which both others tell, and is given up later
+  - name: a node dies, is reported by both other nodes, and is ejected later
     interval: 15s
     input_series:
       - {series: 'up{job="mirrorctl", instance="c:9809"}', values: 1 0x40}
@@ -116,7 +116,7 @@ tests:
             exp_annotations:
               summary: c:9809 cannot be scraped by Prometheus
 
-  - name: two heads listen at every address, and get their own one after the other
+  - name: two heads listen on the wildcard address, and are given specific addresses one at a time
     interval: 15s
     input_series:
       - {series: 'mirrorctl_cluster_heads_without_address{instance="a:9809", cluster="c"}', values: 0 2x8 1x8 0x8}
@@ -132,7 +132,7 @@ tests:
               description: mirrorctl ha status lists the nodes that need their own address in --iscsi.
       - {eval_time: 5m, alertname: MirrorOnePath}
 
-  - name: ZooKeeper is away, and then the node is out of its cluster
+  - name: ZooKeeper is unreachable, and then the node loses its cluster membership
     interval: 15s
     input_series:
       - {series: 'mirrorctl_cluster_lease_remaining_seconds{instance="a:9809", cluster="c"}', values: 4 0x20}
@@ -152,7 +152,7 @@ tests:
             exp_annotations:
               summary: a:9809 is not a member of cluster c and cannot use the clustered arrays
 
-  - name: a disk gets slow and cannot read all
+  - name: a disk becomes slow and has read errors
     interval: 15s
     input_series:
       - {series: 'mirrorctl_disk_read_errors_total{instance="a:9809", array="vol", disk="/a"}', values: 0x20 1x100}
@@ -198,7 +198,7 @@ tests:
               summary: vol has blocks that fail their checksums on every disk
               description: mirrorctl check vol lists the damaged sectors. Restore the affected files from a backup.
 
-  - name: somebody has forgotten a paused recovery
+  - name: a rebuild is left paused
     interval: 1m
     input_series:
       - {series: 'mirrorctl_array_sync_paused{instance="a:9809", array="vol", action="recovery"}', values: 1x100}
@@ -212,7 +212,7 @@ tests:
               summary: The recovery of vol is paused
               description: To resume it, run mirrorctl sync vol --resume
 
-  - name: the list of problems decides, and planned work raises no alert
+  - name: alerts follow the reported problems, and planned work raises no alert
     interval: 15s
     input_series:
       - {series: 'mirrorctl_health_status{instance="a"}', values: 2x20}
