@@ -109,8 +109,7 @@ public interface ArrayControl {
   boolean canDoWithout(Set<Integer> numbers);
 
   /**
-   * Returns the numbers of the members on which a write that this node has abandoned could still
-   * take effect. Only members that still receive writes are included, because other nodes may rely
+   * Returns the numbers of the members that one of this node's abandoned writes could still modify. Only members that still receive writes are included, because other nodes may rely
    * on their data.
    */
   Set<Integer> withAbandonedWrites();
@@ -137,12 +136,11 @@ public interface ArrayControl {
    *
    * <p>If a member has failed only on this node, this method is called twice. The first call does
    * not wait for the requests in flight to the failed member. Between the two calls, the other node
-   * decides whether the failed member stays in the array. If the failed member stays in the array,
-   * the second call waits for its requests to complete.
+   * decides whether the failed member stays in the array. If it does, the second call waits for its requests to complete.
    *
    * @param failing the numbers of the members that are being failed, to which no more requests are
    *     sent
-   * @param again whether the node that makes the change has received the previous response
+   * @param again whether this is a repeated call, made after the other node received the previous response
    * @return this node's I/O state, which the membership change must take into account
    */
   Held hold(Set<Integer> failing, boolean again);

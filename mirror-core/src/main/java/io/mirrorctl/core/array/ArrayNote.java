@@ -92,9 +92,7 @@ public final class ArrayNote {
   }
 
   /**
-   * Prepares an existing note for use after assembly. If the note holds the event count of the last
-   * clean stop and is still current, this method removes that count. Removing the event count keeps
-   * the note valid even if this node crashes later. A note that is already stale remains so until
+   * Unseals an existing note after assembly, by removing the event count that the last clean stop recorded in it. This keeps the note valid even if this node crashes later. A note that is already stale remains so until
    * it is replaced.
    */
   public void maintain() throws IOException {

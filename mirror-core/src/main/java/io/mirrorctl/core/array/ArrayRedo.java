@@ -4,8 +4,7 @@ import io.mirrorctl.core.array.internal.atomic.RedoAreaReservation;
 import java.io.IOException;
 
 /**
- * The manager of an array's redo area, which atomic writes need. This class reserves and releases
- * the area at the end of the array.
+ * Reserves and releases the redo area, the journal for atomic writes at the end of an array.
  */
 public final class ArrayRedo {
   private final RedoAreaReservation reservation;

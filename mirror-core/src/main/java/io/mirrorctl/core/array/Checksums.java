@@ -60,7 +60,7 @@ public final class Checksums {
 
   /**
    * Returns whether this node has marked any checksum pages as possibly out of date. If this node
-   * leaves, another node must take over the checksum pages that this node has marked.
+   * leaves, another node must take over those pages.
    */
   public boolean hasMarks() {
     return checksums.hasMarks();

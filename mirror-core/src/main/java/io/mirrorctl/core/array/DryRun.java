@@ -15,9 +15,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A dry run of changes to an array's members. A dry run shows whether a change would currently be
- * refused, and why. The dry run performs the same checks as the real change. The dry run writes
- * nothing and does not consult the other nodes that use the array. Each method throws the same
+ * A dry run of changes to an array's members. It shows whether a change would currently be refused, and why. It performs the same checks as the real change, but writes nothing and does not consult the other nodes that use the array. Each method throws the same
  * exception as the corresponding {@link Members} method.
  *
  * <p>Threading: thread-safe; the methods read from disks.

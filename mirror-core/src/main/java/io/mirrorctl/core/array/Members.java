@@ -117,7 +117,7 @@ public final class Members {
   /**
    * Fails a member immediately, so that requests no longer wait for the member's disk. This method
    * refuses to fail the last in-sync member. After this call, the disk is not re-added
-   * automatically, even if the disk was already faulty or missing.
+   * automatically, even if it was already faulty or missing.
    */
   public void fail(String disk) throws IOException {
     access.checkWritable();
@@ -196,7 +196,7 @@ public final class Members {
   }
 
   /**
-   * Checks that another in-sync member responds. Without this check, the array could fail its only
+   * Checks that another in-sync member responds before the given one is failed. Without this check, the array could fail its only
    * working disk and then wait for an unresponsive disk.
    */
   private void checkOthersRespond(Member failing) throws IOException {
@@ -314,9 +314,7 @@ public final class Members {
   }
 
   /**
-   * Adds a disk as a member if a role is vacant, and as a spare otherwise. If the disk is a former
-   * member of the array, this method re-adds the disk. On success the array owns the device; on
-   * failure the caller still owns the device.
+   * Adds a disk as a member if a role is vacant, and as a spare otherwise. A former member of the array is re-added instead. On success the array owns the device; on failure the caller still does.
    *
    * @param force whether to overwrite a disk that holds other data
    */

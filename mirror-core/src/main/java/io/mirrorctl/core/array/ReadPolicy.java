@@ -26,8 +26,7 @@ public enum ReadPolicy {
    */
   LOCAL,
   /**
-   * A policy like {@link #LOCAL}, except that the members take turns serving reads of blocks that
-   * are known to be identical on all of them. Alternating between members can be faster when a
+   * A policy like {@link #LOCAL}, except that blocks known to be identical on all members are read round-robin. Alternating between members can be faster when a
    * single client reads one region.
    */
   BALANCED,

@@ -34,9 +34,7 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * The scrubber of an array. The scrubber compares a range across all in-sync members and verifies
- * the range's checksums. On request, the scrubber repairs the differences. If a block is identical
- * on all members but has no checksum, the scrubber computes the checksum. The range is locked
+ * The scrubber of an array, which compares a range across all in-sync members and verifies its checksums. On request, it repairs the differences. It also computes the missing checksums of blocks that are identical on all members. The range is locked
  * during the comparison, so the comparison never sees a partial write.
  *
  * <p>Threading: thread-safe.

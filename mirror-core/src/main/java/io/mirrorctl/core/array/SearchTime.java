@@ -5,11 +5,11 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.time.Duration;
 
-/** The policy for how long a node that is adding a disk keeps asking the other nodes to find it. */
+/** The retry policy for adding a disk that other nodes cannot find yet. */
 @FunctionalInterface
 public interface SearchTime {
   /**
-   * The default timeout. The timeout gives a script or a waiting operator enough time to react to
+   * The default timeout, which gives a script or a waiting operator enough time to react to
    * the announcement of a new disk.
    */
   Duration LIMIT = Duration.ofSeconds(30);

@@ -90,8 +90,7 @@ public final class AssembledArrayState {
 
   /**
    * Reads the array's metadata from the disks, for the node that {@code port} represents. If no
-   * other node is using the array, this node is responsible for all bitmap slots. If another node
-   * is using the array, this node is responsible only for its own slot. A standalone node refuses a
+   * other node is using the array, this node is responsible for all bitmap slots. Otherwise it is responsible only for its own slot. A standalone node refuses a
    * clustered array unless the options permit clustered arrays.
    *
    * @param name the name of the array. If the array may start with missing members, the name is

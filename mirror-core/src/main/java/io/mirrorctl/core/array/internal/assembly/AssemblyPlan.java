@@ -117,8 +117,7 @@ public record AssemblyPlan(
 
   /**
    * Returns a copy of this plan with the given disk states and notices. If no disk would remain in
-   * sync, this method returns the plan unchanged. Evidence that every single disk needs a rebuild
-   * is not trusted.
+   * sync, this method returns the plan unchanged. A finding that every disk needs a rebuild is not trusted, and would leave no source to rebuild from.
    */
   AssemblyPlan with(List<Placed> next, List<String> told) {
     return next.stream().anyMatch(Placed::isInSync)

@@ -139,9 +139,7 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns whether copying the chunks that a current member's bitmap marks is enough to bring the
-   * older disk up to date. It is enough if the bitmap still has a bit set for every chunk that
-   * differs on the older disk.
+   * Returns whether a bitmap-based rebuild is enough to bring the older disk up to date. This requires that the current member's bitmap still marks every chunk in which the two disks differ.
    */
   private boolean isCovered(CandidateDisk older, CandidateDisk current) {
     List<RollbackDetectionCounter> own = bySlot.get(older);
@@ -157,8 +155,7 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns whether the bitmap covers all chunks that differ on a disk that returns to a running
-   * array; see {@link #isCovered}.
+   * Returns whether a bitmap-based rebuild is enough for a disk that returns to a running array; see {@link #isCovered}.
    *
    * @param current an in-sync member in its current state
    */

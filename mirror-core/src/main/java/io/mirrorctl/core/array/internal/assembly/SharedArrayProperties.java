@@ -34,7 +34,7 @@ public record SharedArrayProperties(
     boolean keepsRedo,
     boolean keepsChecksums) {
 
-  /** Reads the identity from the available members, in the same way as an assembly would. */
+  /** Reads the properties from the available members, in the same way as an assembly would. */
   public static SharedArrayProperties read(List<? extends BlockDevice> devices) throws IOException {
     ArrayOptions looking = ArrayOptions.DEFAULT.withReadOnly(true).withRun(true).withForce(true);
     return AssembledArrayState.read(

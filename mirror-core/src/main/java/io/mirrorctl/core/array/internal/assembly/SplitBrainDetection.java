@@ -69,8 +69,7 @@ public final class SplitBrainDetection {
   /**
    * Returns the disks that have not diverged from the array. The result always includes the members
    * in use. A former member is included too if one of the included disks may have recorded its
-   * removal from the array. Only the disks that a member lists in its own superblock can have
-   * recorded its removal. A former member that lists none of the included disks must have been used
+   * removal from the array. A member's removal can have been recorded only by its peers at the time, which its own superblock lists. A former member that lists none of the included disks must have been used
    * separately. If a former member lists a disk that is unavailable, that disk is assumed to have
    * recorded the removal.
    */
@@ -116,9 +115,7 @@ public final class SplitBrainDetection {
 
   /**
    * Returns whether a disk may have been used on its own after leaving the array. The result is
-   * true if the disk's superblock lists no other member. The result is also true if all roles that
-   * the superblock lists, including the disk's own, are missing from {@code rolesNow} (the roles
-   * that are now in sync).
+   * true if the disk's superblock lists no other member. It is also true if none of the roles in that superblock, including the disk's own, is currently in sync ({@code rolesNow}).
    */
   public static boolean mayHaveDiverged(Superblock own, Set<Integer> rolesNow) {
     Set<Integer> others = otherMembers(own).map(own::roleOf).boxed().collect(toSet());

@@ -147,7 +147,7 @@ public final class AtomicWriteCrashRecovery {
   }
 
   /**
-   * Returns whether the redo area can be used. If the redo area is unusable, this node stops hiding
+   * Clears the redo area and returns whether it can be used. If it cannot, this node stops hiding
    * its sectors from clients. Nodes that join later do not hide an unusable redo area either.
    */
   private boolean isReady(RedoArea area) throws IOException {
@@ -188,8 +188,7 @@ public final class AtomicWriteCrashRecovery {
 
   /**
    * Reclaims the redo area after another program has used the array and treated the area as
-   * ordinary data. If the redo area is empty, it is reserved again. If the redo area contains data,
-   * it becomes visible to clients as part of the array.
+   * ordinary data. If the redo area is empty, it is reserved again. If it contains data, it becomes visible to clients as part of the array.
    */
   private void reclaimArea() throws IOException {
     Optional<RedoArea> empty;

@@ -36,8 +36,7 @@ public final class AtomicWrites implements AtomicWriteExecutor {
   private static final System.Logger LOG = System.getLogger(AtomicWrites.class.getName());
 
   /**
-   * A lease that is always valid. An atomic write that has started uses this lease, so that the
-   * write continues even if its client disconnects.
+   * A client liveness check that always passes. It lets an atomic write that has started run to completion even if its client disconnects.
    */
   private static final ClientLivenessCheck BEGUN = new ClientLivenessCheck(() -> true);
 

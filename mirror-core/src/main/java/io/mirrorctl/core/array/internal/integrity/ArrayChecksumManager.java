@@ -385,8 +385,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /**
-   * Turns checksums off. Writes continue to flag their checksum pages as outdated until no
-   * superblock declares the checksums valid any more.
+   * Turns checksums off. Writes continue to flag their checksum pages as outdated until every superblock records that checksums are off.
    */
   private void end() throws IOException {
     Optional<ChecksumArea> area =

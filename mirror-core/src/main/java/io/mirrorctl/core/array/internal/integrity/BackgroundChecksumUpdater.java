@@ -35,7 +35,7 @@ public final class BackgroundChecksumUpdater {
       System.getLogger(BackgroundChecksumUpdater.class.getName());
 
   /**
-   * The divisor that limits the time spent on storing checksum pages while clients are active. A
+   * Limits the share of time spent on storing checksum pages while clients are active. A
    * value of 20 lets each periodic run use one twentieth of the interval between runs.
    */
   private static final int BUSY_TIME_DIVISOR = 20;
@@ -47,9 +47,7 @@ public final class BackgroundChecksumUpdater {
   private static final long STOP_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * The number of timer ticks in one period of the clock that measures how long pages wait for
-   * their checksums. Even if clients keep writing to a page's blocks, their checksums are computed
-   * after one to two periods.
+   * The length, in timer ticks, of the aging period for outdated checksum pages. A page is recomputed after one to two such periods, even if clients keep writing to its blocks.
    */
   private static final int AGING_TICKS = 12;
 

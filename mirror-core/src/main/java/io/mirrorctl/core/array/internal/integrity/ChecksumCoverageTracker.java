@@ -11,11 +11,10 @@ import java.util.BitSet;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A tracker that measures how much of an array is covered by checksums. The tracker periodically
- * checks which checksum pages other nodes have marked as outdated. The tracker also scans the
+ * A tracker that measures how much of an array is covered by checksums. It periodically
+ * checks which checksum pages other nodes have marked as outdated. It also scans the
  * stored pages once for blocks without a checksum, so that the missing checksums can be computed. A
- * block lacks a checksum if an earlier release of mirrorctl overwrote only part of the block. A
- * block also lacks a checksum if its checksum page is damaged on all members.
+ * block lacks a checksum if an earlier release of mirrorctl overwrote only part of it, or if its checksum page is damaged on all members.
  *
  * <p>Threading: one thread polls and scans; any thread may call the other methods.
  */

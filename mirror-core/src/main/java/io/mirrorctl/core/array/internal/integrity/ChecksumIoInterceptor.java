@@ -227,8 +227,7 @@ public final class ChecksumIoInterceptor implements DataIntegrityHook {
   }
 
   /**
-   * Rereads the disputed blocks, on which the members could not be shown to agree, while writes to
-   * them are suspended on all nodes. The incorrect copies are repaired.
+   * Rereads blocks whose copies appear to differ, while writes to them are suspended on all nodes. The incorrect copies are repaired.
    */
   private void resolveDisputed(
       ChecksumSubsystem kept, SectorRange disputed, long offset, ByteBuffer data)

@@ -13,7 +13,7 @@ final class ChecksumPageReadThrottle {
   /** The number of checksum pages to read at once when the caller will need consecutive pages. */
   static final int READ_AHEAD = 16;
 
-  /** The divisor that limits page reads to 1/SHARE of the elapsed time. */
+  /** Limits the share of time spent on reading checksum pages; 20 means one twentieth. */
   private static final int SHARE = 20;
 
   private static final long MIN_PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(2);

@@ -78,8 +78,7 @@ final class ChecksumWriter {
   private final ReentrantLock marking = new ReentrantLock();
 
   /**
-   * The array's {@link Epoch} (event count and loss count) when this node last wrote the marks that
-   * flag pages as outdated. If either count has changed, a member may have lost some marks, so all
+   * The array's event count and lost-write count ({@link Epoch}) when this node last wrote its outdated-page marks. If either count has changed, a member may have lost some marks, so all
    * of them must be written again. Guarded by {@code marking}.
    */
   private @Nullable Epoch marksWritten;
@@ -99,8 +98,7 @@ final class ChecksumWriter {
   /**
    * Creates a writer for the given table.
    *
-   * @param changingPages the lock that excludes threads that use the stored pages to decide which
-   *     copy is correct
+   * @param changingPages the lock that keeps verifiers from reading checksum pages while they are written
    */
   ChecksumWriter(
       ArrayAccessMode access,
@@ -133,8 +131,7 @@ final class ChecksumWriter {
   }
 
   /**
-   * Returns whether checksum pages may be written now. Pages may be written only at times when
-   * bitmap bits may be cleared.
+   * Returns whether checksum pages may be written now. The conditions for clearing bitmap bits apply here too; for example, the array must not be degraded.
    */
   boolean mayStore() {
     return !frozen && !access.isReadOnly() && slotStorage.clearableAtEvents().isPresent();

@@ -15,7 +15,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A verifier that checks the data that is read from a shared array against its checksums. The
+ * Verifies reads from a shared array against its checksums. The
  * verification has up to three steps:
  *
  * <ol>
@@ -92,7 +92,7 @@ final class ClusteredReadVerifier {
   }
 
   /**
-   * Returns the blocks whose data does not match their cached checksums (step 1). This method does
+   * Returns the blocks whose data does not match their cached checksums. This method does
    * not block.
    */
   List<Long> suspects(long offset, ByteBuffer data) {
@@ -152,8 +152,7 @@ final class ClusteredReadVerifier {
 
   /**
    * Temporarily stops verifying the given blocks if their copies still differ. Later reads of the
-   * blocks that still differ then take no locks. This method is called at the end of step 3 of the
-   * verification, while that step still holds its cluster locks.
+   * blocks that still differ then take no locks. This method is called after a repair attempt, while the cluster locks for the repair are still held.
    */
   void suspendVerificationIfUnresolved(SectorRange blocks) throws IOException {
     if (comparison.commonData(blocks).isPresent()) {

@@ -102,7 +102,7 @@ public final class DamageLog {
     return discarded;
   }
 
-  /** Clears the list of uncertain sectors. */
+  /** Clears the list of uncertain sectors, in which a recovery chose a copy that it could not verify. */
   public void acknowledge() throws IOException {
     refresh();
     BadBlockLog seen = current.uncertain();

@@ -177,8 +177,7 @@ public final class MemberCopyReconciler {
   }
 
   /**
-   * Lists a block as uncertain if only a member that is being rebuilt has data that matches the
-   * block's checksum. The matching copy must not be used for a repair, because the in-sync members
+   * Logs a block as uncertain if its checksum matches only the copy on a rebuilding member. The matching copy must not be used for a repair, because the in-sync members
    * may have newer data rather than corrupt data. Data that was written just before a restart can
    * be correct and still not match its stored checksum.
    */

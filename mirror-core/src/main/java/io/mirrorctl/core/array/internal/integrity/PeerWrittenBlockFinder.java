@@ -14,7 +14,7 @@ import java.util.BitSet;
 import java.util.List;
 
 /**
- * A query that finds the blocks of a shared array that another node may have written since their
+ * Finds the blocks of a shared array that another node may have written since their
  * checksums were stored. The stored checksum of a rewritten block may still match the old data, so
  * it cannot identify the correct copy.
  *
@@ -40,8 +40,7 @@ final class PeerWrittenBlockFinder {
    * Returns the parts of the given range that other nodes may have written. The result may include
    * extra blocks but never omits a written block. The caller must hold a resync window for the
    * range. This method reads each slot's list of outdated checksum pages, and blocks takeovers
-   * while it does so. A takeover could otherwise move entries from a slot that has not been read
-   * yet into one that has, and they would be missed.
+   * while it does so. Otherwise, the scan would miss entries that a takeover moved into an already scanned slot.
    */
   List<SectorRange> in(SectorRange range) throws IOException {
     List<SectorRange> written = new ArrayList<>();

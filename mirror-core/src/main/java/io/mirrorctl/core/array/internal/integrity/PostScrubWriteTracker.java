@@ -34,7 +34,7 @@ final class PostScrubWriteTracker {
 
   /**
    * The activity between two consecutive bitmap sweeps. The record holds the resync windows that
-   * other nodes finished in this interval. The record also holds the parts of those windows that
+   * other nodes finished in this interval, and the parts of those windows that
    * this node wrote afterwards.
    */
   private record Interval(RangeSet<Long> examined, RangeSet<Long> written) {

@@ -103,8 +103,7 @@ public final class ArrayIoPath {
   }
 
   /**
-   * Limits clients to the given size. After this call, no client read sees a partially completed
-   * write.
+   * Limits clients to the given size. While the limit is set, client reads also lock their ranges, so that they never see a partial atomic write.
    */
   public void limitClientSize(long bytes) {
     clientBytes = bytes;

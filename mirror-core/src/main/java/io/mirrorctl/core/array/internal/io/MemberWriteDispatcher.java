@@ -215,7 +215,7 @@ public final class MemberWriteDispatcher {
   }
 
   /**
-   * Stops using a member that has failed, unless the member is the last in-sync member. If the last
+   * Stops using a member that has failed, unless it is the last one in sync. If the last
    * in-sync member has lost cached writes, this method calls {@code acknowledgeLoss} on the
    * member's device.
    *

@@ -24,8 +24,7 @@ import java.util.Set;
 
 /**
  * A write operation that is sent to all writable members. The operation is retried until each of
- * these members has either completed it or failed and been taken out of use (decision 2). A member
- * that has failed but is not marked faulty yet is called "condemned" in the code.
+ * these members has either completed it or failed and been taken out of use (docs/decisions.md, decision 2).
  *
  * <p>Threading: used by one thread at a time.
  */
@@ -124,7 +123,7 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Runs the operation and blocks until the operation may be acknowledged. When this method
+   * Runs the operation and blocks until it may be acknowledged. When this method
    * returns, the operation has completed on every member that receives writes, and all member
    * failures have been recorded.
    */
@@ -172,7 +171,7 @@ public final class MirroredWriteOperation {
   }
 
   /**
-   * Adds the operation to a batch, provided that the operation can run without waiting. The next
+   * Adds the operation to a batch, provided that it can run without waiting. The next
    * call to {@link Batch#submit} starts the operation. Apart from running asynchronously, this
    * method works like {@link #runUntilAcknowledgeable}. The caller must not block before submitting
    * the batch.
@@ -319,8 +318,7 @@ public final class MirroredWriteOperation {
 
   /**
    * Returns the outcome of a write attempt in which no member failed. The caller must be inside the
-   * {@link MemberIoQuiesceGate}, which keeps a pending change of members from completing. Once that
-   * change had completed, this method could no longer tell that the write had skipped a member.
+   * {@link MemberIoQuiesceGate}, which keeps a pending change of members from completing. A completed change would hide the fact that the write skipped a failing member.
    */
   private Outcome withoutFailure() {
     return members.isUnsettled() ? Outcome.UNSETTLED : Outcome.DONE;

@@ -11,7 +11,7 @@ import java.util.List;
  */
 public interface ReadDataVerifier {
   /**
-   * Returns the stamp to pass to {@link #verify}. The caller must obtain the stamp before the read
+   * Returns the range's change count (stamp), which lets {@link #verify} detect concurrent writes. The caller must obtain the stamp before the read
    * starts.
    */
   long stamp(SectorRange range);

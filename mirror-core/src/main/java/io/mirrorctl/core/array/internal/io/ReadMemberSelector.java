@@ -16,7 +16,7 @@ import java.util.Optional;
 import java.util.function.Predicate;
 
 /**
- * The selector that chooses which member serves a read. The selector applies the {@link ReadPolicy}
+ * Chooses the member that serves a read, by applying the {@link ReadPolicy}
  * to the members that have valid data.
  */
 public final class ReadMemberSelector {

@@ -31,8 +31,7 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The handler for a read that has failed on one member. The handler reads the data from another
- * member, overwrites the unreadable sectors, and verifies the sectors by reading them back. The
+ * The handler for a read that has failed on one member. It reads the data from another member, rewrites the unreadable sectors, and reads them back to verify them. The
  * range stays locked during the repair, so that older data cannot overwrite a concurrent write. A
  * member is marked faulty if the repair fails, the member has had too many errors, or the disk has
  * disappeared. The last in-sync member is never marked faulty, and the client receives the read
@@ -73,8 +72,7 @@ public final class ReadRepair {
   }
 
   /**
-   * Sets the supplier of the {@code ReadRepairDataVerifier}, which checks data before a repair
-   * writes the data. A verifier exists only if the array currently has checksums.
+   * Sets the supplier of the {@code ReadRepairDataVerifier}, which checks data before a repair writes it. A verifier exists only if the array currently has checksums.
    */
   public void verifyBy(Supplier<Optional<ReadRepairDataVerifier>> current) {
     verifier = current;
@@ -83,8 +81,7 @@ public final class ReadRepair {
   /**
    * Fills the buffer from a readable member, and repairs the failed member if possible.
    *
-   * @param rangeHeld whether the caller has already locked the range. If the caller has locked the
-   *     range and the array is clustered, nothing is repaired, because another node may be copying
+   * @param rangeHeld whether the caller has already locked the range. If it has, and the array is clustered, nothing is repaired, because another node may be copying
    *     the range.
    */
   void read(ParallelMemberIo.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)

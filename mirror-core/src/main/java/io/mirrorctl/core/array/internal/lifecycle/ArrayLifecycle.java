@@ -153,7 +153,7 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Halts the array. This method is used only if no cluster is responsible for halting the array.
+   * Halts the array on a standalone node. In a cluster, the cluster layer halts it instead.
    */
   private void halt(String reason) {
     halt.run(reason);

@@ -136,9 +136,7 @@ public final class ArrayStartupMetadataWriter {
   }
 
   /**
-   * Increments the event count a second time if the array has no bitmap. The counter that normally
-   * reveals a stale member (the trace) is stored in the bitmap, so an array without a bitmap lacks
-   * it. An array without a bitmap instead increments its event count twice at each start and each
+   * Increments the event count a second time if the array has no bitmap. Stale members are normally detected by a counter in the bitmap (the trace). An array without a bitmap instead increments its event count twice at each start and each
    * stop. A crash can leave a member at most one increment behind, so a member that is two behind
    * must be stale.
    */

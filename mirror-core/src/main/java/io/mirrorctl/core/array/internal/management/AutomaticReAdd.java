@@ -52,8 +52,7 @@ public final class AutomaticReAdd {
   private static final Duration INTERVAL = Duration.ofSeconds(1);
 
   /**
-   * The longest time that the other nodes are expected to need until they are ready to re-add a
-   * disk that they can reach.
+   * The grace period for the other nodes to report that they are ready to re-add a returning disk.
    */
   private static final Duration PEER_GRACE = Duration.ofSeconds(10);
 

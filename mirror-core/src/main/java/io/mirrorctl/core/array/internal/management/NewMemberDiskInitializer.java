@@ -48,8 +48,7 @@ import java.util.UUID;
 /**
  * An initializer that prepares a new disk to join a running array. This class writes the bitmap
  * slots and the bad-block log. The superblock is written later, by the membership change that adds
- * the disk. In a shared array, the other nodes must find the disk before it joins. To let the other
- * nodes find the disk, this node writes an <em>announcement</em> to the disk: a superblock that
+ * the disk. In a shared array, the other nodes must find the disk before it joins. This node therefore writes an <em>announcement</em> to it: a superblock that
  * lists no members. The announcement is removed if the disk does not become a member.
  */
 public final class NewMemberDiskInitializer {

@@ -11,8 +11,7 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A write to a member that has a bad-block log. The write first covers the sectors that are not
- * known to be bad, and locates any new bad blocks among them. The write then tries to overwrite the
- * known bad blocks as well. The known bad blocks are left alone if the member has had a write error
+ * known to be bad, and locates any new bad blocks among them. It then tries to overwrite the known bad blocks as well, unless the member has had a write error
  * before. Sector numbers are relative to the array.
  */
 public final class BadBlockAwareWrite {

@@ -29,7 +29,7 @@ import org.jspecify.annotations.Nullable;
  * <p>For the caller, a request ends when the disk completes it or when the array {@linkplain
  * #abandon abandons} it. Each request works on a copy of the caller's buffer, because the disk may
  * still access the memory after the request is abandoned. If there is no memory to copy the buffer,
- * the request cannot be abandoned; it is then said to be <em>bound</em> to its caller.
+ * the request uses the caller's buffer directly and cannot be abandoned.
  */
 public abstract class DiskRequest extends HangDetector.TrackedRequest implements Runnable {
   private static final System.Logger LOG = System.getLogger(DiskRequest.class.getName());
@@ -204,7 +204,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   }
 
   /**
-   * Abandons the request. If the caller is still waiting, the caller receives the given failure and
+   * Abandons the request. If the caller is still waiting, it receives the given failure and
    * continues.
    */
   final void abandon(IOException why) {

@@ -16,8 +16,7 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * A watchdog that monitors an array's disks whenever they have requests in flight. The watchdog
- * reports each disk that does not respond in time, so that the array can fail the disk.
+ * A watchdog that monitors an array's disks whenever they have requests in flight. It reports each disk that does not respond in time, so that the array can fail it.
  *
  * <p>The watchdog measures time by counting timer ticks. However late a tick arrives, it adds at
  * most two tick intervals to the measured time. A disk therefore does not time out merely because
@@ -62,7 +61,7 @@ public final class DiskWatchdog {
    */
   private final AtomicInteger urgentWaiters = new AtomicInteger();
 
-  /** The ticker time of the previous timer step. Timer steps never run concurrently. */
+  /** The ticker time of the previous timer tick. Ticks never run concurrently. */
   private volatile long lastStep;
 
   /**

@@ -17,8 +17,7 @@ import java.util.function.Predicate;
  * not depend on how requests are executed.
  *
  * <p>A slow disk keeps completing requests during a burst, but a hung disk completes none. The
- * detector therefore measures the time since the disk last completed a request. The detector counts
- * only the time during which a caller is waiting. Reads and writes are tracked separately, because
+ * detector therefore measures the time since the disk last completed a request, counting only while a caller is waiting. Reads and writes are tracked separately, because
  * a disk may serve reads but not writes. If the disk keeps completing other requests, a single
  * request may take up to {@link #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
  *

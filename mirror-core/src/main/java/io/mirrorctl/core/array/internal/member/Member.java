@@ -395,7 +395,7 @@ public final class Member {
   }
 
   /**
-   * Returns the given sectors that are listed as bad but are not skipped by writes. After a
+   * Returns the bad sectors in the given set that a write will try to overwrite. After a
    * successful write, these sectors hold valid data again.
    */
   public BadBlockLog overwrittenAmong(BadBlockLog sectors) {

@@ -388,7 +388,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
     leaveBehind();
   }
 
-  /** Excludes this disk's requests in flight from the I/O that the node waits to drain. */
+  /** Stops the node from waiting for this disk's in-flight requests when it drains its I/O. */
   public void leaveBehind() {
     if (device instanceof LeasedDevice leased) {
       leased.leaveBehind();

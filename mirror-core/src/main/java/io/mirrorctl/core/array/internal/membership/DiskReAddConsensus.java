@@ -65,8 +65,7 @@ public final class DiskReAddConsensus {
   }
 
   /**
-   * Returns whether this node performs the re-add. The node with the lowest slot number performs
-   * the re-add.
+   * Returns whether this node performs the re-add. That task falls to the node with the lowest slot number.
    */
   public boolean isInitiator() {
     return cluster.otherSlots().stream().allMatch(slot -> slot > cluster.slot());

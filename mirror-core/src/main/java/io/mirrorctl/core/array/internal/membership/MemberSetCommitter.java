@@ -88,8 +88,7 @@ public final class MemberSetCommitter {
   private volatile boolean halfDone;
 
   /**
-   * The number of operations in progress that access the members while all nodes wait with their
-   * I/O suspended. These operations are called urgent.
+   * The number of urgent operations in progress. An operation is urgent if all nodes have suspended their I/O to wait for it.
    */
   private final AtomicInteger urgent = new AtomicInteger();
 
@@ -406,8 +405,7 @@ public final class MemberSetCommitter {
 
   /**
    * Makes one attempt to commit the change, and returns whether the change is durable and active. A
-   * result of false means that a member failed during the attempt and is now marked for exclusion
-   * from the array (condemned).
+   * result of false means that a member failed during the attempt and is now marked for exclusion from the array.
    */
   private boolean attempt(MemberSetManager.Step step) throws IOException {
     MemberSet before = members.current();

@@ -42,7 +42,7 @@ import java.util.function.Supplier;
  * <p>Changes run one at a time. {@link MemberSetCommitter} makes each change durable and activates
  * it.
  *
- * <p>A member that has failed is immediately <em>condemned</em>, which means that it receives no
+ * <p>A member that has failed is immediately marked as <em>failing</em>, which means that it receives no
  * more requests. After a member fails, no write is acknowledged until the superblocks record the
  * failure. To get a failure recorded, {@link MemberFailureRecorder} requests a change of the member
  * set. The last in-sync member keeps receiving requests even if it fails. {@link
@@ -429,7 +429,7 @@ public final class MemberSetManager {
     return made;
   }
 
-  /** Returns the handler for the roles that no member fills. */
+  /** Returns the component that assigns spares to vacant roles. */
   public SpareAssigner vacant() {
     return vacant;
   }
@@ -441,9 +441,7 @@ public final class MemberSetManager {
 
   /**
    * Resumes I/O after a change of members has completed on all nodes. Until the change completes,
-   * other nodes could still decide to keep using a member that this node has removed. This node
-   * must therefore wait for the change to complete before it acknowledges a write that the removed
-   * member did not receive.
+   * other nodes could still decide to keep using a member that this node has removed. Writes that skipped the removed member must therefore not be acknowledged any earlier.
    */
   public void resume() {
     // Update the in-memory superblocks to match those written by the node that made the change.

@@ -5,7 +5,7 @@ import java.lang.System.Logger.Level;
 import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicInteger;
 
-/** The handler that assigns spares to the roles that no member fills. */
+/** Assigns spares to the vacant roles of an array. */
 public final class SpareAssigner {
   private static final System.Logger LOG = System.getLogger(SpareAssigner.class.getName());
 
@@ -20,7 +20,7 @@ public final class SpareAssigner {
    * Creates the handler.
    *
    * @param changes the executor that runs changes sequentially
-   * @param areTaken false if spares remain spares
+   * @param areTaken whether spares are activated at all
    * @param shared whether other nodes use the array too
    */
   SpareAssigner(MemberSetManager members, Executor changes, boolean areTaken, boolean shared) {

@@ -208,7 +208,7 @@ final class UnrecordedMemberFailures {
       return new Verdict(next, bad, recordedElsewhere, Doubt.NONE);
     }
 
-    /** Returns whether the member may still work for other nodes. */
+    /** Returns whether the member has failed on this node but may still work for other nodes. */
     boolean isSuspect() {
       return doubt != Doubt.NONE;
     }

@@ -158,8 +158,7 @@ public final class UnresponsiveDiskPolicy {
    * to record the failure. If all disk servers of an idle array go down together, no member is
    * failed.
    *
-   * <p>This method does not read from a disconnected disk. The read would end with an error only
-   * much later, and would fail the member at a time when the others may be offline too.
+   * <p>This method does not read from a disconnected disk. Such a read would time out much later, and fail the member when the other members may be offline too.
    */
   public void poll() {
     Map<Member, Long> before = disconnectedSince;

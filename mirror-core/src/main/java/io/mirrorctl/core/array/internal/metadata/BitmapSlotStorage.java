@@ -59,7 +59,7 @@ public final class BitmapSlotStorage implements BitmapStorage {
     this.inMemory = inMemory;
   }
 
-  /** Sets the check that fails if a different disk has taken the place of a member. */
+  /** Sets the identity check, which throws if a different disk has taken a member's place. */
   public void checkDisksBy(ParallelMemberIo.LegOperation check) {
     diskCheck = check;
   }

@@ -28,9 +28,9 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A monitor that checks that each member device of an array still refers to the expected disk.
+ * Verifies that each member device of an array still refers to the expected disk.
  * After a reconnection, the disk that responds must pass an {@linkplain MemberVerifier identity
- * check}. The array treats a disk as offline if the disk fails its identity check. Local disks
+ * check}. A disk that fails the check is treated as offline. Local disks
  * never reconnect, so they are {@linkplain #check checked} periodically instead. A local disk can
  * change its identity if its file is overwritten with another file, or if its volume is mapped to
  * different storage.
@@ -65,7 +65,7 @@ public final class DiskIdentityMonitor {
     PATIENT,
     /**
      * Checks that the disk contains the writes of other nodes as well as this node's writes. If the
-     * writes of other nodes are missing, the disk is only a copy of the member.
+     * writes of other nodes are missing, the disk is immediately treated as a clone rather than the shared member.
      */
     CLOSE
   }
