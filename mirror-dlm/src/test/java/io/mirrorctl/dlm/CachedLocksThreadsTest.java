@@ -20,7 +20,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Tests kept locks with real threads, nodes and servers. The locks are acquired outside the event
+ * Tests cached locks with real threads, nodes and servers. The locks are acquired outside the event
  * loop.
  */
 class CachedLocksThreadsTest {

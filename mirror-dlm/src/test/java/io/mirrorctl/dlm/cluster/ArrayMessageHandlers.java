@@ -18,7 +18,7 @@ public final class ArrayMessageHandlers implements MessageListener {
   private final ArrayMessageHandler inbox;
 
   /**
-   * Creates the inbox of an open array.
+   * Creates the message handler of an open array.
    *
    * @param io runs work that may block
    */

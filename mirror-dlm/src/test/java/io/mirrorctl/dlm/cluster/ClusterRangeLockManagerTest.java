@@ -89,8 +89,7 @@ class ClusterRangeLockManagerTest {
   }
 
   /**
-   * R22: two nodes write the same block at the same time. Every block holds one number; each write
-   * is one more than what any read before it returned.
+   * R22: two nodes write the same block at the same time. Every block holds one number; each write stores a higher number than all earlier writes.
    */
   @Test
   void aReadNeverReturnsLessThanAnyNodeHasReadOrWrittenBefore() throws Exception {

@@ -272,7 +272,7 @@ final class ClusterRig implements AutoCloseable {
     return data;
   }
 
-  /** One incarnation. */
+  /** One incarnation of a cluster node. */
   final class Node {
     private final ClusterNode node;
     private volatile ZooKeeperStore session;

@@ -149,7 +149,7 @@ class LockCacheTest {
     assertThat(b.grant(b.lockspace.lock("r"), EX).mode()).isEqualTo(EX);
   }
 
-  /** Delays the commits that return a kept lock until they are released. */
+  /** Delays the commits that release a cached lock until the test runs them. */
   private static final class Slow extends ForwardingStore {
     private final List<Runnable> held = new ArrayList<>();
     private boolean holding;

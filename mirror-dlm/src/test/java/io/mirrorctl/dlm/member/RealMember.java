@@ -19,7 +19,7 @@ import java.util.function.Consumer;
 final class RealMember implements MembershipListener, AutoCloseable {
   private static final Duration CONNECT = Duration.ofSeconds(30);
 
-  /** What the listener heard, and when by the wall clock. */
+  /** A notification to the listener, with its wall-clock time. */
   record Heard(String what, long wallMillis) {}
 
   private final Loop loop;
@@ -29,7 +29,7 @@ final class RealMember implements MembershipListener, AutoCloseable {
   private volatile boolean ioRuns;
 
   /**
-   * @param also told what the listener hears
+   * @param also receives a copy of each notification
    */
   RealMember(String servers, String root, int node, Heartbeat heartbeat, Consumer<String> also) {
     this.also = also;
@@ -60,7 +60,7 @@ final class RealMember implements MembershipListener, AutoCloseable {
     return heard.stream().anyMatch(h -> h.what().startsWith(what));
   }
 
-  /** When it was heard for the first time after that moment. */
+  /** Returns the time of the first matching notification after {@code afterMillis}, or {@code Long.MAX_VALUE} if there is none. */
   long when(String what, long afterMillis) {
     return heard.stream()
         .filter(h -> h.what().startsWith(what) && h.wallMillis() > afterMillis)

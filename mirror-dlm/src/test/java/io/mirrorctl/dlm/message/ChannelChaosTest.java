@@ -126,7 +126,7 @@ class ChannelChaosTest {
   }
 
   /**
-   * Returns whether the other nodes receive the talker's messages. A node that was disconnected for
+   * Returns whether the other nodes receive this sender's messages. A node that was disconnected for
    * too long may have been removed.
    */
   private static boolean isHeard(Talker talker, long seed) {

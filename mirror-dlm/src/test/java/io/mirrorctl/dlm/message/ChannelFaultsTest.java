@@ -92,7 +92,7 @@ class ChannelFaultsTest {
     }
   }
 
-  /** Asserts that the proposal of a dead sender was either completed by that sender or aborted. */
+  /** Asserts that an abort occurs only if the sender died, and directly follows the proposal that it aborts. */
   private static void assertEveryOrphanIsUndone(
       List<Envelope> applied, boolean senderDied, String seed) {
     for (int i = 0; i < applied.size(); i++) {

@@ -104,7 +104,7 @@ public final class ChildJvm implements AutoCloseable {
     return process.isAlive();
   }
 
-  /** Sends SIGSTOP and waits until the child has stopped. */
+  /** Sends SIGSTOP. */
   public void pause() {
     signal("STOP");
   }
