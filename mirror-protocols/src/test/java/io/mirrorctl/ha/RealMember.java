@@ -18,13 +18,13 @@ import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import java.io.IOException;
 
-/** A member of a cluster with real clocks, threads and servers, and nothing else of a node. */
+/** A cluster member with real clocks, threads and ZooKeeper servers, but without the other parts of a node. */
 public final class RealMember implements AutoCloseable {
   private final Loop loop;
   private final Membership membership;
 
   /**
-   * @param cluster where its records are, as in {@code /heads}
+   * @param cluster the root znode of the cluster, such as {@code /heads}
    */
   public RealMember(EmbeddedZooKeeper server, String cluster, int number) throws IOException {
     loop = Loop.start("node-" + number, (_, _) -> {});
@@ -47,12 +47,12 @@ public final class RealMember implements AutoCloseable {
     return membership;
   }
 
-  /** With which it joins lockspaces. */
+  /** Returns the handle with which this member joins lockspaces. */
   public Lockspace.Node node() {
     return new Lockspace.Node(membership.store(), loop, Env.system(), membership.standing());
   }
 
-  /** As a process that dies. */
+  /** Simulates the death of the process. */
   public void die() {
     membership.close();
   }

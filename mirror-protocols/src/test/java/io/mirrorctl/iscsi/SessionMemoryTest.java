@@ -22,8 +22,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
 /**
- * Tests that the data of commands uses little memory however much initiators request concurrently,
- * and that no command is refused.
+ * Tests that the memory for command data stays bounded under any load, and that no command is refused.
  */
 @Timeout(TestTimeout.SECONDS)
 class SessionMemoryTest {
@@ -124,7 +123,7 @@ class SessionMemoryTest {
     }
   }
 
-  /** There is also room for their unsolicited data. */
+  /** The memory limit also leaves room for the unsolicited data of the waiting writes. */
   @Tag("slow")
   @Test
   void noWriteIsRefusedBecauseOthersHoldTheMemory() throws Exception {

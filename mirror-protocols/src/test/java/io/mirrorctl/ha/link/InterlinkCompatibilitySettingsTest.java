@@ -19,7 +19,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** Tests that the link terms include every setting in which heads can differ. */
+/** Tests that the interlink handshake compares every setting in which heads can differ. */
 class InterlinkCompatibilitySettingsTest {
   private static final InterlinkPeer HEAD = TestHead.peer(2);
 

@@ -160,7 +160,7 @@ class InterlinkFlapsTest {
   private static boolean isSocket(Path file) {
     try {
       String target = Files.readSymbolicLink(file).toString();
-      // This descriptor belongs to a selector.
+      // An "[event" descriptor belongs to a selector.
       return target.startsWith("socket:") || target.contains("[event");
     } catch (IOException e) {
       return false; // The descriptor was closed in the meantime.

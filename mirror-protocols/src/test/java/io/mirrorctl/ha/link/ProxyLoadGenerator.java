@@ -115,7 +115,7 @@ final class ProxyLoadGenerator implements Closeable {
     return new LogicalUnit(disk, shape, state, heads, env);
   }
 
-  /** A caller that always reports that it relies on the command for a short time from now. */
+  /** A caller whose liveness lease always has 200 ms left. */
   private final class Caller implements ScsiCommand.Caller {
     private static final long NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
