@@ -1,5 +1,9 @@
 package io.mirrorctl.core.block;
 
+import java.nio.file.attribute.BasicFileAttributes;
+import java.nio.file.Files;
+import java.util.HashMap;
+import java.util.Map;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.channels.FileChannel;
@@ -17,6 +21,12 @@ import java.util.Set;
  * sibling file is not deleted when the lock is released.
  */
 public final class LockFile implements Closeable {
+  /**
+   * The locks that this process holds, by inode. Closing any descriptor of a file releases the
+   * process's POSIX locks on it, so a file that is listed here must not be opened again.
+   */
+  private static final Map<Object, LockFile> HELD = new HashMap<>();
+
   private final FileChannel channel;
 
   private LockFile(FileChannel channel) {
@@ -30,26 +40,41 @@ public final class LockFile implements Closeable {
    */
   public static Optional<LockFile> take(Path file, FileAttribute<?>... attributes)
       throws IOException {
-    FileChannel channel =
-        FileChannel.open(
-            file.resolveSibling(file.getFileName() + ".lock"),
-            Set.of(StandardOpenOption.CREATE, StandardOpenOption.WRITE),
-            attributes);
-    FileLock lock = null;
-    try {
-      lock = channel.tryLock();
-    } catch (OverlappingFileLockException e) {
-      // This process already holds the lock.
-    } finally {
-      if (lock == null) {
-        channel.close();
+    Path path = file.resolveSibling(file.getFileName() + ".lock");
+    synchronized (HELD) {
+      if (Files.exists(path) && HELD.containsKey(inode(path))) {
+        return Optional.empty();
       }
+      FileChannel channel =
+          FileChannel.open(
+              path, Set.of(StandardOpenOption.CREATE, StandardOpenOption.WRITE), attributes);
+      LockFile lock = null;
+      try {
+        Object inode = inode(path);
+        if (channel.tryLock() != null) {
+          lock = new LockFile(channel);
+          HELD.put(inode, lock);
+        }
+      } catch (OverlappingFileLockException e) {
+        // Other code in this process holds the lock.
+      } finally {
+        if (lock == null) {
+          channel.close();
+        }
+      }
+      return Optional.ofNullable(lock);
     }
-    return Optional.ofNullable(lock).map(_ -> new LockFile(channel));
+  }
+
+  private static Object inode(Path path) throws IOException {
+    return Files.readAttributes(path, BasicFileAttributes.class).fileKey();
   }
 
   @Override
   public void close() throws IOException {
-    channel.close();
+    synchronized (HELD) {
+      HELD.values().remove(this);
+      channel.close();
+    }
   }
 }

@@ -17,7 +17,7 @@ class LockFileTest {
     try (LockFile _ = LockFile.take(file).orElseThrow();
         LockFile _ = LockFile.take(directory.resolve("another")).orElseThrow()) {
       assertThat(LockFile.take(file)).isEmpty();
-      assertThat(LockFile.take(file)).as("a refusal lets go of nothing").isEmpty();
+      assertThat(LockFile.take(file)).as("a refusal does not release the lock").isEmpty();
     }
     try (LockFile again = LockFile.take(file).orElseThrow()) {
       assertThat(again).isNotNull();
@@ -35,5 +35,21 @@ class LockFileTest {
     assertThat(file).doesNotExist();
     assertThat(Files.getPosixFilePermissions(directory.resolve("state.lock")))
         .isEqualTo(PosixFilePermissions.fromString("rw-------"));
+  }
+
+  @Test
+  void aRefusedAttemptKeepsOtherProcessesLockedOut() throws Exception {
+    HostPrerequisites.requirePrograms(HostPrerequisites.PYTHON);
+    Path alias = Files.createSymbolicLink(directory.resolve("alias"), directory);
+    try (LockFile _ = LockFile.take(directory.resolve("state")).orElseThrow()) {
+      assertThat(LockFile.take(alias.resolve("state"))).isEmpty();
+      assertThat(canAnotherProcessLock(directory.resolve("state.lock"))).isFalse();
+    }
+    assertThat(canAnotherProcessLock(directory.resolve("state.lock"))).isTrue();
+  }
+
+  private static boolean canAnotherProcessLock(Path file) throws Exception {
+    String script = "import fcntl, sys; fcntl.lockf(open(sys.argv[1], 'w'), fcntl.LOCK_EX | fcntl.LOCK_NB)";
+    return new ProcessBuilder(HostPrerequisites.PYTHON, "-c", script, file.toString()).start().waitFor() == 0;
   }
 }
