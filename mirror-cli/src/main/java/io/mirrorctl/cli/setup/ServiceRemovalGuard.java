@@ -51,12 +51,20 @@ record ServiceRemovalGuard(HostFilesAndPrograms host, HostNetwork network, NodeC
     }
     // A node that still waits for ZooKeeper would never reply.
     if (!host.succeeds("systemctl", "is-active", HostConfigFileGenerator.NODE_UNIT)) {
-      checkUnreachable(settings, disks);
+      checkUnreachable(settings, disks, "the node on this host is not running; run systemctl start " + HostConfigFileGenerator.NODE_UNIT);
       return;
     }
     List<String> urls = disks.stream().map(settings::url).toList();
     for (ArraySummary array : node.status()) {
-      for (ArrayDetail.Member member : members(array.name())) {
+      ArrayDetail detail;
+      try {
+        detail = node.ask(new NodeRequest.Detail(array.name()));
+      } catch (CommandException e) {
+        // An array that is waiting or halted here may still be running on other nodes.
+        checkUnreachable(settings, disks, e.getMessage());
+        continue;
+      }
+      for (ArrayDetail.Member member : detail.members()) {
         if (urls.contains(member.path()) && !member.state().equals("faulty")) {
           throw new CommandException(
               ExitCode.PROTECTED,
@@ -68,10 +76,12 @@ record ServiceRemovalGuard(HostFilesAndPrograms host, HostNetwork network, NodeC
   }
 
   /**
-   * Checks that no other node can be using the disks. This check is used when the local node is not
-   * running, because a stopped node cannot report which disks are in use.
+   * Checks that no other node can be using the disks. This check is used when the local node cannot
+   * report which disks are in use.
+   *
+   * @param reason why the local node cannot report them
    */
-  private void checkUnreachable(HostSetupSettings settings, List<HostSetupSettings.Export> disks)
+  private void checkUnreachable(HostSetupSettings settings, List<HostSetupSettings.Export> disks, String reason)
       throws CommandException {
     ClusterHost self = settings.self();
     for (HostSetupSettings.Export disk : disks) {
@@ -81,19 +91,13 @@ record ServiceRemovalGuard(HostFilesAndPrograms host, HostNetwork network, NodeC
             && network.responds(other.address(), ClusterHost.NODE_PORT)) {
           throw new CommandException(
               ExitCode.PROTECTED,
-              "%1$s may be using the disk %2$s:%3$s. This cannot be checked, because the node on this host is not running; run systemctl start %4$s. If no array needs the disk, run systemctl stop mirrorctl-disk@%3$s instead"
+              "%1$s may be using the disk %2$s:%3$s. This cannot be checked, because %4$s. If no array needs the disk, run systemctl stop mirrorctl-disk@%3$s instead"
                   .formatted(
-                      other.name(), self.name(), disk.name(), HostConfigFileGenerator.NODE_UNIT));
+                      other.name(), self.name(), disk.name(), reason));
         }
       }
     }
   }
 
-  private List<ArrayDetail.Member> members(String array) throws IOException, InterruptedException {
-    try {
-      return node.ask(new NodeRequest.Detail(array)).members();
-    } catch (CommandException e) {
-      return List.of(); // The array is not running.
-    }
-  }
+  
 }
