@@ -31,7 +31,7 @@ public final class LunRecordSizeLimit {
   /** Checks that a command's resulting record fits within the size limit. */
   public static void check(LunRecord old, LunRecord now, Cause cause, int mostBytes)
       throws CheckCondition {
-    boolean addsOneOfMany = cause == Cause.REGISTER || cause == Cause.HOLD;
+    boolean addsOneOfMany = cause == Cause.REGISTER || now.holds().preventing().size() > old.holds().preventing().size();
     if (addsOneOfMany
         && mostBytes < Integer.MAX_VALUE
         && length(now) > Math.max(mostBytes - RESERVE, length(old))) {

@@ -1,5 +1,6 @@
 package io.mirrorctl.scsi.state;
 
+import static org.assertj.core.api.Assertions.assertThatCode;
 import static io.mirrorctl.scsi.state.LunRecords.ALICE;
 import static io.mirrorctl.scsi.state.LunRecords.BOB;
 import static io.mirrorctl.scsi.state.LunRecords.by;
@@ -289,5 +290,16 @@ public class LunRecordAccessorTest {
         system.random(),
         system.io(),
         timer);
+  }
+
+  @Test
+  void aFullRecordRefusesAnotherPreventionButNotAReservation() throws Exception {
+    LunRecord full = LunRecord.first(1);
+    int limit = 12 << 10;
+    LunRecord prevented = full.with(new VolatileLunState(Optional.empty(), ImmutableSet.of(BOB), Optional.empty()));
+    LunRecord reserved = full.with(new VolatileLunState(Optional.of(BOB), ImmutableSet.of(), Optional.empty()));
+
+    assertThatThrownBy(() -> LunRecordSizeLimit.check(full, prevented, Cause.HOLD, limit)).isInstanceOf(CheckCondition.class);
+    assertThatCode(() -> LunRecordSizeLimit.check(full, reserved, Cause.HOLD, limit)).doesNotThrowAnyException();
   }
 }
