@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
+import static java.util.Objects.requireNonNullElse;
 import com.google.common.util.concurrent.MoreExecutors;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.env.Await;
@@ -126,10 +127,10 @@ final class DeadNodeTakeover {
         }
       } catch (IOException e) {
         if (inbox.control().isPresent()) {
-          tryAgain(Optional.ofNullable(e.getMessage()));
+          tryAgain(requireNonNullElse(e.getMessage(), e.toString()));
         }
       } catch (RuntimeException | Error e) {
-        tryAgain(Optional.of(e.toString()));
+        tryAgain(e.toString());
         throw e;
       }
     } finally {
@@ -137,15 +138,15 @@ final class DeadNodeTakeover {
     }
   }
 
-  private void tryAgain(Optional<String> why) {
-    if (!lastFailure.equals(why)) {
+  private void tryAgain(String why) {
+ if (!lastFailure.equals(Optional.of(why))) {
       LOG.log(
           Level.WARNING,
           "{0}: a takeover failed and will be retried: {1}",
           lockspace.name(),
-          why.orElse("it failed"));
+          why);
     }
-    lastFailure = why;
+    lastFailure = Optional.of(why);
     Future<?> _ = env.after(pause, this::start);
     pause = BACKOFF.after(pause);
   }

@@ -165,7 +165,7 @@ final class DefaultLock implements Lock {
       done.completeExceptionally(
           new IllegalArgumentException(
               "lock %s is held in mode %s, but writing the value block requires PW or EX"
-                  .formatted(resource, granted)));
+                  .formatted(resource, granted.orElse(LockMode.NL))));
     } else {
       unlocking = true;
       guaranteedMode = Optional.empty();

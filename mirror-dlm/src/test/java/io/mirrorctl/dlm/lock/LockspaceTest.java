@@ -641,4 +641,14 @@ class LockspaceTest {
     rig.settle();
     assertThat(writes).isCompletedExceptionally();
   }
+
+  @Test
+  void unlockingAReadLockWithAValueNamesTheHeldMode() {
+    RigNode a = rig.member();
+    Lock lock = a.lockspace.lock("r");
+    a.grant(lock, PR);
+
+    Throwable refusal = rig.await(lock.unlock(filled(1)).handle((_, failure) -> failure));
+ assertThat(refusal).hasMessageContaining("held in mode PR,");
+  }
 }

@@ -239,7 +239,7 @@ public sealed interface NodeRequest<A> {
     public Grow {
       ArrayNameValidator.check(array);
       checkArgument(members.isPresent() || sizeBytes.isPresent(), "nothing to grow");
-      checkArgument(sizeBytes.orElse(1) > 0, "a size of %s bytes", sizeBytes);
+      checkArgument(sizeBytes.orElse(1) > 0, "the size must be positive, but is %s bytes", sizeBytes.orElse(1));
     }
   }
 

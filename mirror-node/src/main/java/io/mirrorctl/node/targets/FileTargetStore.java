@@ -143,7 +143,7 @@ final class FileTargetStore implements TargetStore {
     }
     String text = SizeLimitedFileIo.readText(file).strip();
     if (!text.matches("\\d{1,18}")) {
-      throw unusable(file, "\"%s\" is not a number".formatted(text));
+      throw new IOException("%s must contain the sequence number of a LUN label, but \"%s\" is not a number; restore the file from a backup".formatted(file, text));
     }
     return Long.parseLong(text);
   }

@@ -22,16 +22,14 @@ public sealed interface TargetChangeRequest {
 
   /** Returns the command as the operator typed it, without options. */
   default String typed() {
-    String what =
-        switch (this) {
-          case Create _ -> "create %s";
-          case Delete _ -> "delete %s";
-          case Map map -> "map %s " + map.array();
-          case Unmap unmap -> "unmap %s " + unmap.lun();
-          case Allow allow -> "allow %s " + allow.initiator();
-          case Deny deny -> "deny %s " + deny.initiator();
-        };
-    return "target " + what.formatted(target());
+    return switch (this) {
+ case Create _ -> "target create " + target();
+ case Delete _ -> "target delete " + target();
+ case Map map -> "target map %s %s".formatted(target(), map.array());
+ case Unmap unmap -> "target unmap %s %s".formatted(target(), unmap.lun());
+ case Allow allow -> "target allow %s %s".formatted(target(), allow.initiator());
+ case Deny deny -> "target deny %s %s".formatted(target(), deny.initiator());
+};
   }
 
   /**
