@@ -64,7 +64,7 @@ public final class ManPages {
     var page = page(root, "mirrorctl");
     page.section("COMMANDS");
     for (CommandSpec command : shownBelow(all)) {
-      page.entry(bold(command.name()), List.of(command.usageMessage().description()[0]));
+      page.entry(bold(command.qualifiedName().substring(root.name().length() + 1)), List.of(command.usageMessage().description()[0]));
     }
     page.section("TOPICS");
     page.paragraph("mirrorctl help TOPIC explains these topics:");

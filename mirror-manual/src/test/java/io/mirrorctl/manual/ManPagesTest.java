@@ -58,7 +58,7 @@ class ManPagesTest {
           .forEach(option -> assertThat(text).contains("\\fB" + option + "\\fR"));
     }
     assertThat(Files.readString(directory.resolve("mirrorctl.1")))
-        .contains("\\fBzero\\-superblock\\fR", "\\fBpath\\-loss\\fR", "\\fB4\\fR");
+        .contains("\\fBzero\\-superblock\\fR", "\\fBpath\\-loss\\fR", "\\fB4\\fR", "\\fBtarget create\\fR").containsOnlyOnce("\\fBcreate\\fR");
   }
 
   @Test
