@@ -69,9 +69,9 @@ class BlocksTest {
     initiator.run("2a 10 00000000 00 0001 00", new byte[512]);
     // In WRITE(6), the FUA bit's position is part of the address, which is then out of range.
     initiator.run("0a 080000 01 00", new byte[512]);
-    initiator.run("0a 000800 01 00", new byte[512]);
+    initiator.run("0a 000008 01 00", new byte[512]);
 
-    assertThat(disk.takeCalls()).noneMatch(call -> call.contains("durable"));
+ assertThat(disk.takeCalls()).containsExactly("write 0+512", "write 4096+512");
   }
 
   @Test

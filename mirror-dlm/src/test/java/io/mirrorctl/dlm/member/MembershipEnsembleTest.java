@@ -285,7 +285,8 @@ class MembershipEnsembleTest {
     until(() -> one.hasHeard("died " + number));
     long acted = one.when("hold REGROUP", sent);
     assertThat(acted).isGreaterThanOrEqualTo(sent + lease(one));
-    assertThat(one.when("clean-up 1 [" + number, sent)).isGreaterThan(sent + lease(one));
+    until(() -> one.hasHeard("clean-up 1 [" + number));
+ assertThat(one.when("clean-up 1 [" + number, sent)).isGreaterThan(sent + lease(one));
     ensemble.start(follower);
     two.process.kill();
     return gone.get() < sent + lease(one);

@@ -60,13 +60,13 @@ final class RealMember implements MembershipListener, AutoCloseable {
     return heard.stream().anyMatch(h -> h.what().startsWith(what));
   }
 
-  /** Returns the time of the first matching notification after {@code afterMillis}, or {@code Long.MAX_VALUE} if there is none. */
+  /** Returns the time of the first matching notification after {@code afterMillis}. */
   long when(String what, long afterMillis) {
     return heard.stream()
         .filter(h -> h.what().startsWith(what) && h.wallMillis() > afterMillis)
         .mapToLong(Heard::wallMillis)
         .findFirst()
-        .orElse(Long.MAX_VALUE);
+        .orElseThrow(() -> new AssertionError("no notification \"" + what + "\" in " + heard));
   }
 
   boolean mayWrite() {
