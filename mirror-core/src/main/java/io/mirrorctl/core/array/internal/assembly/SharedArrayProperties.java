@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array.internal.assembly;
 
+import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;

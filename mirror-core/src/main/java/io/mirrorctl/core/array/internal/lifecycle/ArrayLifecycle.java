@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array.internal.lifecycle;
 
+import io.mirrorctl.core.array.ArrayException;
 import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import com.google.common.collect.ImmutableList;

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array.internal.membership;
 
+import io.mirrorctl.core.readd.DiskFailureRecord;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.readd.DiskFailureHistory;
 import java.io.IOException;
