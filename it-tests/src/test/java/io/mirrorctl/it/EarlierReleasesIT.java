@@ -296,7 +296,7 @@ class EarlierReleasesIT {
     Tool.Output grow =
         MemberFiles.mirrorctl("grow", "m", "--checksums", "on", "--socket", socket).runUnchecked();
     assertThat(grow.status()).isEqualTo(2);
-    assertThat(grow.err()).contains("is of an older release");
+    assertThat(grow.err()).contains("runs an older release");
     assertThat(MemberFiles.mirrorctl("check", "m", "--mend", "--socket", socket).run().err())
         .contains("it has only compared");
     assertThat(node.terminate()).as(node.log()).isZero();

@@ -95,9 +95,9 @@ class PathLossIT {
       await()
           .untilAsserted(() ->
               assertThatThrownBy(() -> detail(second))
-                  .hasMessageContaining("not in use here until its disks answer again")
+                  .hasMessageContaining("offline on this node until its disks respond again")
                   .hasMessageContaining("n2.disk")
-                  .hasMessageContaining("node n1 does"));
+                  .hasMessageContaining("but node n1 can"));
       assertThatThrownBy(() -> connect(second).close()).isInstanceOf(IOException.class);
       assertThat(states(first)).containsExactly("in-sync", "in-sync");
       long before = goesOn.count();

@@ -161,7 +161,7 @@ final class OpenFileProcessFinder {
             return obstacle(device)
                 .orElse(device + " is in use, but the process that uses it cannot be found");
           } catch (IOException e) {
-            return device + " was in use until now";
+            return device + " was still in use when the wait timed out";
           }
         },
         env);

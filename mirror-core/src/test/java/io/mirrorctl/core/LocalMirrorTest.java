@@ -50,7 +50,7 @@ class LocalMirrorTest {
   @Test
   void invalidSettingsAreRejectedImmediately() {
     assertThatThrownBy(() -> NewArray.of("two words", "a", "b"))
-        .hasMessageContaining("\"two words\": a name has letters, digits");
+        .hasMessageContaining("\"two words\": a name may contain only letters, digits");
     assertThatThrownBy(() -> NewArray.of("vol", "a", "a")).hasMessage("disk a is named twice");
     assertThatThrownBy(() -> NewArray.of("vol")).hasMessage("array vol has no disks");
   }

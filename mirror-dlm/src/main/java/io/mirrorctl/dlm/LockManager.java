@@ -204,7 +204,7 @@ public final class LockManager implements AutoCloseable {
   static void failed(@Nullable Membership membership, Throwable thrown) {
     LOG.log(Level.ERROR, "a callback of the lock manager failed", thrown);
     if (thrown instanceof Error && membership != null) {
-      membership.halt("a task of its loop failed: " + thrown);
+      membership.halt("a task on its event loop failed: " + thrown);
     }
   }
 
@@ -329,7 +329,7 @@ public final class LockManager implements AutoCloseable {
 
   private void abandonJoin(ChannelJoinTransaction first, String what) {
     if (first.hasSent()) {
-      membership.halt(what + " failed half-way: the next holder of the token has to settle it");
+      membership.halt(what + " failed halfway; the next node that broadcasts must resolve the incomplete change");
     } else {
       var _ = first.end();
     }

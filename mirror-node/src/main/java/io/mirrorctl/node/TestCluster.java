@@ -124,7 +124,7 @@ public final class TestCluster implements AutoCloseable {
     NodeHandle place = handles.get(name);
     if (place == null) {
       throw new IllegalArgumentException(
-          "no node %s: there are %s".formatted(name, String.join(", ", handles.keySet())));
+          "there is no node %s; the nodes are %s".formatted(name, String.join(", ", handles.keySet())));
     }
     return place;
   }

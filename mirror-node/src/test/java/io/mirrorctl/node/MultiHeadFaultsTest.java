@@ -291,7 +291,7 @@ class MultiHeadFaultsTest {
             IscsiHeadsStatus.Head dead = status.heads().getFirst();
             assertThat(dead.state()).isEqualTo("dying");
             assertThat(dead.aluaState()).contains("unavailable");
-            assertThat(dead.waiting().orElse("")).contains("the fence command ended with status 1");
+            assertThat(dead.waiting().orElse("")).contains("the fence command exited with status 1");
           });
     }
   }

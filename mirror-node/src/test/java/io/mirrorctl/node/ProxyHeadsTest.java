@@ -98,7 +98,7 @@ class ProxyHeadsTest {
           .untilAsserted(() ->
               assertThat(link(c).flatMap(IscsiHeadsStatus.Link::reason))
                   .contains(
-                      "the interlink connects only two nodes, which are a and b; c is one too many"));
+                      "the interlink connects only two nodes, which are a and b; c cannot use it as well"));
 
       b.kill();
 

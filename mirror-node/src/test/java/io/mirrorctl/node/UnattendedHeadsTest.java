@@ -70,12 +70,12 @@ class UnattendedHeadsTest {
           .atMost(TestTimeout.AFTER)
           .until(() -> !a.node.ask(new NodeRequest.AwayNodes()).isEmpty());
 
-      assertThat(a.node.ask(new NodeRequest.Eject("b", false)).text()).contains("b is forgotten");
+      assertThat(a.node.ask(new NodeRequest.Eject("b", false)).text()).contains("b was removed from the list of iSCSI heads");
 
       await()
           .atMost(TestTimeout.AFTER)
           .until(() -> a.node.ask(new NodeRequest.Heads()).heads().size() == 1);
-      assertThat(a.node.ask(new NodeRequest.ForgetHead("b")).text()).contains("already forgotten");
+      assertThat(a.node.ask(new NodeRequest.ForgetHead("b")).text()).contains("has already been removed");
     }
   }
 }

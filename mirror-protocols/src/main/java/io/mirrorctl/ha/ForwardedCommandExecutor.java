@@ -131,7 +131,7 @@ final class ForwardedCommandExecutor {
   private void begin(long id, ByteBuffer message) throws ProtocolViolation {
     var one = new Running(id, message);
     if (running.putIfAbsent(id, one) != null || running.size() > MAX_COMMANDS) {
-      throw new ProtocolViolation("the other head sent more commands than it may send");
+      throw new ProtocolViolation("the other head exceeded the command limit or reused a command ID");
     }
     ByteBuffer came = InterlinkSession.inlineData(message);
     if (came.hasRemaining()) {
@@ -434,7 +434,7 @@ final class ForwardedCommandExecutor {
           link.send(id, message -> said.write(ProxyMessageType.RESULT.begin(message)));
       if (sent == InterlinkRequestResult.BUSY) {
         // Without a response, the other head would wait forever, so close the link.
-        link.end("there is no room to send a response");
+        link.end("cannot send a response because the send queue is full");
       }
     }
 

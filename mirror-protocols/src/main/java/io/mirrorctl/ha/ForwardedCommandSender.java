@@ -118,7 +118,7 @@ final class ForwardedCommandSender {
     this.link = link;
     this.known = known;
     this.env = env;
-    this.pollTask = env.repeat("look after commands at the other head", POLL_INTERVAL, this::poll);
+    this.pollTask = env.repeat("poll forwarded commands", POLL_INTERVAL, this::poll);
   }
 
   private void poll() {

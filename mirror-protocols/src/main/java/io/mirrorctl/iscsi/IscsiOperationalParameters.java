@@ -73,7 +73,7 @@ final class IscsiOperationalParameters {
   /** Parses a declared MaxRecvDataSegmentLength. A declaration gets no response. */
   static int segment(String value) throws TextInput.Malformed {
     OptionalInt bytes = TextKeyValueCodec.number(value, MIN_BYTES, MAX_BYTES);
-    return bytes.orElseThrow(() -> new TextInput.Malformed("a wrong " + SEGMENT));
+    return bytes.orElseThrow(() -> new TextInput.Malformed("invalid value for " + SEGMENT));
   }
 
   /**

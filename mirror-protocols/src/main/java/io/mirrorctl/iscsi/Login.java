@@ -128,11 +128,11 @@ final class Login {
 
   private void checkHeader(LoginRequest request) throws LoginRefusal {
     if (request.versionMin() > 0) {
-      throw new LoginRefusal(UNSUPPORTED_VERSION, "version " + request.versionMin());
+      throw new LoginRefusal(UNSUPPORTED_VERSION, "unsupported iSCSI version " + request.versionMin());
     }
     if (first == null) {
       if (request.tsih() != 0) {
-        throw new LoginRefusal(NO_SUCH_SESSION, "no session " + request.tsih() + " to join");
+        throw new LoginRefusal(NO_SUCH_SESSION, "there is no session " + request.tsih() + " to join");
       }
       first = request;
       stage = request.stage();
@@ -144,7 +144,7 @@ final class Login {
     }
     boolean known = stage == SECURITY || stage == OPERATIONAL;
     if (!known || request.stage() != stage) {
-      throw new LoginRefusal(INVALID_DURING_LOGIN, "stage " + request.stage() + " now");
+      throw new LoginRefusal(INVALID_DURING_LOGIN, "unexpected login stage " + request.stage());
     }
     int next = request.nextStage();
     boolean ahead = next == FULL_FEATURE || (next == OPERATIONAL && stage == SECURITY);
@@ -161,7 +161,7 @@ final class Login {
       String before = given.putIfAbsent(pair.getKey(), pair.getValue());
       boolean again = before != null;
       if (again && !(NAMES.contains(pair.getKey()) && before.equals(pair.getValue()))) {
-        throw new LoginRefusal(INITIATOR_ERROR, pair.getKey() + " twice");
+        throw new LoginRefusal(INITIATOR_ERROR, pair.getKey() + " was sent twice");
       }
       if (!again && !ANSWERS.contains(pair.getValue())) {
         keys.put(pair.getKey(), pair.getValue());
@@ -221,7 +221,7 @@ final class Login {
   private static String required(Map<String, String> keys, String key) throws LoginRefusal {
     String value = keys.get(key);
     if (value == null) {
-      throw new LoginRefusal(MISSING_PARAMETER, "no " + key);
+      throw new LoginRefusal(MISSING_PARAMETER, "the login request has no " + key);
     }
     return value;
   }

@@ -128,7 +128,7 @@ final class PduReader {
     }
     if (length > maxSegmentBytes) {
       throw new ProtocolViolation(
-          "%d bytes in one message, at most %d were agreed on".formatted(length, maxSegmentBytes));
+          "received a PDU with %d bytes of data, but the negotiated limit is %d".formatted(length, maxSegmentBytes));
     }
   }
 

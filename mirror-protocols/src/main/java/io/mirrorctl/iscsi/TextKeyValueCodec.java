@@ -118,13 +118,13 @@ final class TextKeyValueCodec {
         int equals = pair.indexOf('=');
         String key = equals < 0 ? pair : pair.substring(0, equals);
         if (equals < 0 || !KEY.matcher(key).matches()) {
-          throw new Malformed("text without a key");
+          throw new Malformed("the initiator sent text without a key");
         }
         if (CharMatcher.javaIsoControl().matchesAnyOf(pair)) {
-          throw new Malformed("control characters in " + key);
+          throw new Malformed("the initiator sent control characters in " + key);
         }
         if (keys.put(key, pair.substring(equals + 1)) != null) {
-          throw new Malformed(key + " twice");
+          throw new Malformed(key + " was sent twice");
         }
       }
       return keys;

@@ -263,7 +263,7 @@ public record NbdUri(
         throw refused("the only supported tls-type is x509");
       }
       if (!parameters.getOrDefault("tls-verify-peer", "1").equals("1")) {
-        throw refused("the server of a disk is always verified; leave tls-verify-peer out");
+        throw refused("the server's certificate is always verified; remove tls-verify-peer");
       }
       String hostname = parameters.get("tls-hostname");
       if (hostname != null && hostname.isEmpty()) {

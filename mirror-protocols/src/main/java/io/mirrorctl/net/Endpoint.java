@@ -73,6 +73,6 @@ public sealed interface Endpoint {
   }
 
   private static String expected(String text) {
-    return "address \"%s\" is none of host:port, [ipv6]:port, :port and unix:PATH".formatted(text);
+    return "address \"%s\" must have the form host:port, [ipv6]:port, :port or unix:PATH".formatted(text);
   }
 }

@@ -456,7 +456,7 @@ public final class MultiConnectionReader
     try {
       selector.close();
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "a selector", e);
+      LOG.log(Level.DEBUG, "cannot close the selector of the shared reader", e);
     }
   }
 

@@ -447,7 +447,7 @@ public final class RequestDispatcher<Q, R>
       return begin(request);
     } catch (ProtocolViolation e) {
       cut(
-          "closed, this is not %s: %s".formatted(protocol.protocolName(), e.getMessage()),
+          "closed because the peer violated the %s protocol: %s".formatted(protocol.protocolName(), e.getMessage()),
           Level.WARNING);
     } catch (IOException e) {
       cut("connection lost: " + e, Level.DEBUG);
@@ -574,9 +574,9 @@ public final class RequestDispatcher<Q, R>
   @Override
   public void check(long now) {
     if (protocol.isStalled(now)) {
-      cut("closed, client stopped in the middle of a request", Level.WARNING);
+      cut("closed because the client stopped in the middle of a request", Level.WARNING);
     } else if (leaving.isExpired(now)) {
-      cut("closed, client is not reading its replies", Level.WARNING);
+      cut("closed because the client is not reading its replies", Level.WARNING);
     } else {
       pool.wakeReaderIfStalled();
     }

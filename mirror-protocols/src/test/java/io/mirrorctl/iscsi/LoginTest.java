@@ -166,7 +166,7 @@ class LoginTest {
           InitiatorName=iqn.1993-08.org.debian:01:host,SessionType=Spy    | 0209 | no such session type
           InitiatorName                                                   | 0200 | without a key
           =iqn.1993-08.org.debian:01:host                                 | 0200 | without a key
-          InitiatorName=a,InitiatorName=a                                 | 0200 | InitiatorName twice
+          InitiatorName=a,InitiatorName=a                                 | 0200 | InitiatorName was sent twice
           """)
   void invalidKeysAreRejectedWithAReason(String text, String status, String reason) {
     dialog.say(OPERATIONAL_TO_FULL, text.split(",", -1));
@@ -212,21 +212,21 @@ class LoginTest {
     dialog.say(SECURITY_TO_OPERATIONAL, names());
     dialog.say(SECURITY_TO_OPERATIONAL);
 
-    assertRefused("020B", "stage 0 now");
+    assertRefused("020B", "unexpected login stage 0");
   }
 
   @Test
   void keysAreGivenOnce() {
     dialog.say(OPERATIONAL, names("MaxConnections=1")).say(OPERATIONAL, "MaxConnections=1");
 
-    assertRefused("0200", "MaxConnections twice");
+    assertRefused("0200", "MaxConnections was sent twice");
   }
 
   @Test
   void namesCannotChangeDuringALogin() {
     dialog.say(OPERATIONAL, names()).say(OPERATIONAL, "InitiatorName=iqn.2001-04.com.example:root");
 
-    assertRefused("0200", "InitiatorName twice");
+    assertRefused("0200", "InitiatorName was sent twice");
   }
 
   @Test

@@ -46,13 +46,13 @@ public final class DetachCommand extends Subcommand {
       throw new CommandException(
           ExitCode.FAILED,
           name
-              + ": this host has not attached it; mirrorctl attach --list shows the attached arrays");
+              + ": the array is not attached on this host; mirrorctl attach --list shows the attached arrays");
     }
     if (removesUnits) {
       boot.remove(notes);
     } else if (boot.isEnabled()) {
       console.note(
-          "%1$s is attached again at the next boot; to prevent that, run mirrorctl detach %1$s --forget",
+          "%1$s will be attached again at the next boot; to prevent that, run mirrorctl detach %1$s --forget",
           name);
     }
     console.print(

@@ -29,7 +29,7 @@ record ServiceRemovalGuard(HostFilesAndPrograms host, HostNetwork network, NodeC
     if (array.isPresent()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "this host attaches %1$s; first run mirrorctl detach %1$s --forget"
+          "%1$s is attached on this host, or will be at the next boot; first run mirrorctl detach %1$s --forget"
               .formatted(array.get()));
     }
   }

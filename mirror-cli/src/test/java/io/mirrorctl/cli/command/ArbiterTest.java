@@ -59,7 +59,7 @@ class ArbiterTest {
       assertThat(nodes(one).get("quorum").get("arbiters").toString()).isEqualTo("[\"n1\",\"n2\"]");
 
       assertThat(two.done("regroup", "--unreachable", "n1").out())
-          .contains("node n1 must now show that it still responds");
+          .contains("node n1 is being checked to see whether it still responds");
 
       soon().until(() -> nodes(two).get("state").asString().contains("lost the arbitration"));
       soon().until(() -> nodes(one).get("nodes").size() == 1);

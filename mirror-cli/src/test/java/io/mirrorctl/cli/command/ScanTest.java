@@ -135,7 +135,7 @@ class ScanTest {
     assertThat(running()).containsExactly("mine");
     assertThat(array(scan, "shared").get("outcome").asString()).isEqualTo("foreign");
     assertThat(array(scan, "shared").get("reason").asString())
-        .contains("nodes of cluster lab", "belongs to none");
+        .contains("array belongs to cluster lab", "is not in a cluster");
   }
 
   @Test

@@ -557,7 +557,7 @@ public final class Members {
     boolean taken =
         set.receiving().stream().anyMatch(leg -> leg.role() == old.role() && leg.isRecovering());
     if (!old.isInSync() || taken) {
-      throw ArrayException.failed(old.member() + " is being replaced already or no longer in sync");
+      throw ArrayException.failed(old.member() + " is already being replaced or is no longer in sync");
     }
   }
 

@@ -62,7 +62,7 @@ public record NewArray(
         "invalid size of %s bytes per disk: expected a multiple of 1024, or 0 for the"
             + " whole disk",
         sizeBytes);
-    checkArgument(nodes >= 1 && nodes <= 256, "%s nodes: 1 to 256 are expected", nodes);
+    checkArgument(nodes >= 1 && nodes <= 256, "cannot create an array for %s nodes: expected 1 to 256", nodes);
   }
 
   /** Creates a specification without checksums. */

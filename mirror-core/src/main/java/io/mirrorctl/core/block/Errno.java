@@ -35,12 +35,12 @@ enum Errno {
       IoFailure.BUSY,
       "Reservation conflict: the disk accepts writes only from registered hosts"
           + " (--fence reservations)"),
-  ENODATA(61, IoFailure.MEDIUM, "No data available (the medium lost it)"),
+  ENODATA(61, IoFailure.MEDIUM, "No data available (unrecoverable medium error)"),
   ETIME(62, IoFailure.TIMEOUT, "Timer expired"),
   /** The transport underlying the device failed. */
   ENOLINK(67, IoFailure.GONE, "Link has been severed"),
-  EBADMSG(74, IoFailure.MEDIUM, "Bad message (checksum of the file system)"),
-  EILSEQ(84, IoFailure.MEDIUM, "Integrity data of the sector do not match"),
+  EBADMSG(74, IoFailure.MEDIUM, "Bad message (file system checksum error)"),
+  EILSEQ(84, IoFailure.MEDIUM, "Sector integrity check failed"),
   EOPNOTSUPP(95, IoFailure.NOT_SUPPORTED, "Operation not supported"),
   ECONNABORTED(103, IoFailure.GONE, "Software caused connection abort"),
   ECONNRESET(104, IoFailure.GONE, "Connection reset by peer"),

@@ -148,7 +148,7 @@ final class NvmeReservationKeys {
       keys.set(JAVA_LONG, 0, own);
       int status = command(IO_COMMAND, REGISTER, keys, UNREGISTER, 0);
       if (status != 0 && !isConflict(status)) {
-        throw refused("does not remove this host's registration", status);
+        throw refused("refused to remove this host's registration", status);
       }
     }
   }

@@ -47,7 +47,7 @@ record OpenDeviceFile(
     if (!found.isRegularFile() && !found.isBlockDevice()) {
       throw new DeviceException(
           IoFailure.INVALID,
-          "%s is %s; a member is a regular file or a block device".formatted(path, found.kind()));
+          "%s is %s; a member must be a regular file or a block device".formatted(path, found.kind()));
     }
     boolean direct = wanted && found.directOffsetAlign() != 0;
     int fd = direct ? openFlags(path, found, access, Libc.O_DIRECT) : -1;
@@ -121,7 +121,7 @@ record OpenDeviceFile(
     FileStatus file = FileStatus.of(fd, name);
     if (!file.isSameFile(found)) {
       throw new DeviceException(
-          IoFailure.GONE, name + " was replaced by another file while it was opened; try again");
+          IoFailure.GONE, name + " was replaced by another file while it was being opened; try again");
     }
     FileLocks.take(fd, file, name, access);
     if (file.isRegularFile() && !(access instanceof DeviceAccess.ReadOnly)) {
@@ -232,7 +232,7 @@ record OpenDeviceFile(
           IoFailure.INVALID,
           bytes == 0
               ? name + " is empty; set the size of a file with truncate -s SIZE FILE"
-              : "%s has %d bytes, less than one sector of %d".formatted(name, bytes, unit));
+              : "%s has %d bytes, less than one sector of %d bytes".formatted(name, bytes, unit));
     }
     return bytes - bytes % unit;
   }

@@ -100,7 +100,7 @@ class RefCountedDescriptor {
       // file.
       if (unused.getCount() != 0) {
         throw new InterruptedIOException(
-            "interrupted while requests of " + name + " are in flight; the last one will close it");
+            "interrupted while closing " + name + "; it will be closed when its last request completes");
       }
     }
     release();

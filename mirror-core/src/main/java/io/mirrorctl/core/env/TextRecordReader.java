@@ -59,7 +59,7 @@ public final class TextRecordReader {
     String found = lines.value(kind);
     if (!found.equals(Integer.toString(version))) {
       throw new IllegalArgumentException(
-          "it has version %s of %s, and this program knows version %d; use a newer one"
+          "it has version %s of %s, but this program supports version %d; use a newer release"
               .formatted(found, kind, version));
     }
     T record = content.apply(lines);
@@ -69,7 +69,7 @@ public final class TextRecordReader {
 
   private void end() {
     if (next == lines.size()) {
-      throw invalidLine("it is cut off");
+      throw invalidLine("the record is truncated");
     }
     if (next < lines.size() - 1 || !lines.get(next).isEmpty()) {
       throw new IllegalArgumentException(
@@ -124,7 +124,7 @@ public final class TextRecordReader {
   /** Returns the words, after checking that there are exactly {@code count} of them. */
   public List<String> exactly(int count, List<String> words) {
     if (words.size() != count) {
-      throw invalidLine("%d values, not %d".formatted(words.size(), count));
+      throw invalidLine("found %d values, expected %d".formatted(words.size(), count));
     }
     return words;
   }
@@ -139,7 +139,7 @@ public final class TextRecordReader {
     }
     if (number < least || number > most || !Long.toString(number).equals(word)) {
       throw invalidLine(
-          "%s; it must be %d to %d, in plain decimal notation".formatted(word, least, most));
+          "invalid number %s; it must be %d to %d, in plain decimal notation".formatted(word, least, most));
     }
     return number;
   }

@@ -122,7 +122,7 @@ public record BitmapGeometry(long syncSizeSectors, long chunkBytes) {
   private void checkInside(SectorRange range) {
     checkArgument(
         !range.isEmpty() && range.end() <= syncSizeSectors,
-        "sectors %s are not inside the bitmap's %s",
+        "sectors %s are not inside the bitmap's %s sectors",
         range,
         syncSizeSectors);
   }

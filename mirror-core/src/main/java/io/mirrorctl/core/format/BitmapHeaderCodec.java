@@ -109,13 +109,13 @@ public final class BitmapHeaderCodec {
   private static Optional<String> unsupported(ByteBuffer b, BitmapHeader h) {
     if (h.nodes() > MAX_NODES) {
       return Optional.of(
-          "%s nodes are not supported, at most %s are".formatted(h.nodes(), MAX_NODES));
+          "%s nodes are not supported; the maximum is %s".formatted(h.nodes(), MAX_NODES));
     }
     if ((h.state() & ~(BitmapHeader.STATE_STALE | BitmapHeader.STATE_WRITE_ERROR)) != 0) {
-      return Optional.of("state 0x%x has bits that are unknown".formatted(h.state()));
+      return Optional.of("state 0x%x has unknown bits set".formatted(h.state()));
     }
     if (!BlankDiskScanner.isZero(b.slice(AT_PAD, BYTES - AT_PAD))) {
-      return Optional.of("its padding is not zero: written by something newer than this program");
+      return Optional.of("its padding is not zero, so it was probably written by newer software");
     }
     BitmapGeometry geometry = h.geometry();
     return geometry.isSupported() ? Optional.empty() : Optional.of(geometry.tooManyChunks());

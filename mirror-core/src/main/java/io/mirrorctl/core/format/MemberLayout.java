@@ -77,7 +77,7 @@ public record MemberLayout(
    */
   public static Outcome plan(
       long deviceSectors, long sizeSectors, BitmapKind kind, int nodes, long chunkBytes) {
-    checkArgument(deviceSectors >= 0, "a device of %s sectors", deviceSectors);
+    checkArgument(deviceSectors >= 0, "invalid device size of %s sectors", deviceSectors);
     Optional<String> badInput = validationError(sizeSectors, kind, nodes, chunkBytes);
     if (badInput.isPresent()) {
       return new Outcome.Refused(badInput.get());
@@ -133,7 +133,7 @@ public record MemberLayout(
   private static Optional<String> validationError(
       long sizeSectors, BitmapKind kind, int nodes, long chunkBytes) {
     if (sizeSectors < 0) {
-      return Optional.of("a size of %s sectors".formatted(sizeSectors));
+      return Optional.of("a size of %s sectors is invalid".formatted(sizeSectors));
     }
     if (kind == BitmapKind.CLUSTERED && (nodes < 2 || nodes > BitmapHeaderCodec.MAX_NODES)) {
       return Optional.of(
@@ -154,7 +154,7 @@ public record MemberLayout(
 
   private static Outcome tooSmall(long deviceSectors, long dataOffset, long sizeSectors) {
     return new Outcome.Refused(
-        "too small: the device has %s sectors; metadata takes %s and data %s"
+        "too small: the device has %s sectors; metadata takes %s and the data needs %s"
             .formatted(
                 deviceSectors,
                 dataOffset,

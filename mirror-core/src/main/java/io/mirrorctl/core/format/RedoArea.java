@@ -32,7 +32,7 @@ public record RedoArea(long start, int places, int mostBytes) {
             && mostBytes > 0
             && mostBytes <= MAX_WRITE_BYTES
             && mostBytes % BLOCK_BYTES == 0,
-        "invalid redo area: %s places of %s bytes at %s",
+        "invalid redo area: %s slots of %s bytes at %s",
         places,
         mostBytes,
         start);
@@ -73,7 +73,7 @@ public record RedoArea(long start, int places, int mostBytes) {
    * data starts {@link #BLOCK_BYTES} bytes after the start of the slot.
    */
   public long place(int number) {
-    checkArgument(number >= 0 && number < places, "the redo area has no place %s", number);
+    checkArgument(number >= 0 && number < places, "the redo area has no slot %s", number);
     return start + number * placeBytes(mostBytes);
   }
 }

@@ -164,7 +164,7 @@ public record Superblock(
     checkWidth("devflags", devflags, 0xFF);
     checkWidth("bblogShift", bblogShift, 0xFF);
     checkWidth("bblogSize", bblogSize, 0xFFFF);
-    checkArgument(devRoles.length() <= MAX_DEV, "%s roles; at most %s", devRoles.length(), MAX_DEV);
+    checkArgument(devRoles.length() <= MAX_DEV, "%s roles exceed the maximum of %s", devRoles.length(), MAX_DEV);
     for (int i = 0; i < devRoles.length(); i++) {
       checkWidth("role", devRoles.get(i), 0xFFFF);
     }

@@ -38,11 +38,11 @@ public final class SuperblockArrayName {
   private static Optional<String> validationError(String name, int most) {
     if (!ALLOWED.matcher(name).matches()) {
       return Optional.of(
-          "\"%s\": a name has letters, digits and _ . - only, and begins with a letter or digit"
+          "\"%s\": a name may contain only letters, digits and _ . -, and must begin with a letter or digit"
               .formatted(name));
     }
     return name.length() > most
-        ? Optional.of("\"%s\": a name has at most %d characters".formatted(name, most))
+        ? Optional.of("\"%s\": a name may contain at most %d characters".formatted(name, most))
         : Optional.empty();
   }
 

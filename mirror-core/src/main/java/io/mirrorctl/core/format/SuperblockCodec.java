@@ -119,10 +119,10 @@ public final class SuperblockCodec {
   private static ImmutableList<String> nonZeroPadding(ByteBuffer b) {
     var objections = ImmutableList.<String>builder();
     if (b.getInt(AT_PAD0) != 0) {
-      objections.add("pad0 is not zero: written by something newer than this program");
+      objections.add("pad0 is not zero, so the superblock was probably written by newer software");
     }
     if (!BlankDiskScanner.isZero(b.slice(AT_PAD3, PAD3_BYTES))) {
-      objections.add("pad3 is not zero: written by something newer than this program");
+      objections.add("pad3 is not zero, so the superblock was probably written by newer software");
     }
     return objections.build();
   }

@@ -35,7 +35,7 @@ public final class SuperblockRules {
   }
 
   static ImmutableList<String> objections(Superblock superblock, long deviceSectors) {
-    checkArgument(deviceSectors >= 0, "a device of %s sectors", deviceSectors);
+    checkArgument(deviceSectors >= 0, "invalid device size of %s sectors", deviceSectors);
     var rules = new SuperblockRules(superblock, deviceSectors);
     rules.checkKind();
     rules.checkOffsets();
@@ -51,7 +51,7 @@ public final class SuperblockRules {
         "metadata version 1.%s; only version 1.2 is supported",
         s.superOffset() == 0 ? "1" : "0");
     require(s.level() == 1, "level %s is not RAID1", s.level());
-    require(s.layout() == 0, "layout %s is not that of RAID1", s.layout());
+    require(s.layout() == 0, "layout %s is not valid for RAID1", s.layout());
     require(
         s.chunksize() == 0 || Integer.bitCount(s.chunksize()) == 1,
         "chunksize %s is not a power of two",
@@ -59,7 +59,7 @@ public final class SuperblockRules {
     int block = s.logicalBlockSize();
     require(
         Superblock.isLogicalBlockSize(block),
-        "logical_block_size %s is none of 512, 1024, 2048 and 4096",
+        "logical_block_size %s is not 512, 1024, 2048 or 4096",
         Integer.toUnsignedString(block));
     require(
         !s.has(SuperblockFeature.RESHAPE_ACTIVE)
@@ -72,17 +72,17 @@ public final class SuperblockRules {
         "the array has a partial parity log");
     require(
         !s.has(SuperblockFeature.RAID0_LAYOUT),
-        "feature RAID0_LAYOUT on an array that is not RAID 0");
+        "feature RAID0_LAYOUT is set on an array that is not RAID 0");
     require(
         !s.has(SuperblockFeature.CLUSTERED) || s.has(SuperblockFeature.BITMAP_OFFSET),
-        "a clustered array without a bitmap");
+        "the array is clustered but has no bitmap");
   }
 
   private void checkOffsets() {
     long size = s.size();
     long dataOffset = s.dataOffset();
     long dataSize = s.dataSize();
-    require(size > 0, "size %s", Long.toUnsignedString(size));
+    require(size > 0, "size %s is out of range", Long.toUnsignedString(size));
     require(
         dataSize >= MIN_DATA_SECTORS,
         "data_size %s is less than %s sectors",
@@ -101,7 +101,7 @@ public final class SuperblockRules {
     require(
         inside,
         "data_offset %s + data_size %s reach past the device's %s sectors: the device was"
-            + " truncated, or this is not the disk it was",
+            + " truncated, or is a different disk",
         Long.toUnsignedString(dataOffset),
         Long.toUnsignedString(dataSize),
         deviceSectors);
@@ -154,12 +154,12 @@ public final class SuperblockRules {
     for (int i = 0; i < s.devRoles().length(); i++) {
       int role = s.devRoles().get(i);
       if (role >= raidDisks && role < Superblock.ROLE_JOURNAL) {
-        objections.add("dev_roles[%s] is %s of %s roles".formatted(i, role, raidDisks));
+        objections.add("dev_roles[%s] is %s, but raid_disks is only %s".formatted(i, role, raidDisks));
         break;
       }
     }
     require(s.role() != Superblock.ROLE_JOURNAL, "the device is a write journal");
-    require(s.events() >= 0, "events %s", Long.toUnsignedString(s.events()));
+    require(s.events() >= 0, "events %s is out of range", Long.toUnsignedString(s.events()));
     require(
         isPosition(s.resyncOffset()),
         "resync_offset %s exceeds size %s",

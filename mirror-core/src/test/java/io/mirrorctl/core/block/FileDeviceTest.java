@@ -36,7 +36,7 @@ class FileDeviceTest {
     Path fifo = directory.resolve("fifo");
     HostCommands.run("mkfifo", fifo.toString());
     assertThatThrownBy(() -> FileDevice.open(fifo, READ_ONLY))
-        .hasMessage(fifo + " is a fifo; a member is a regular file or a block device");
+        .hasMessage(fifo + " is a fifo; a member must be a regular file or a block device");
     assertThatThrownBy(() -> FileDevice.open(directory, EXCLUSIVE))
         .hasMessageContaining("is a directory");
     assertThatThrownBy(() -> FileDevice.open(Path.of("/dev/null"), EXCLUSIVE))
@@ -57,7 +57,7 @@ class FileDeviceTest {
         .hasMessage(file + " is empty; set the size of a file with truncate -s SIZE FILE");
     Files.write(file, new byte[511]);
     assertThatThrownBy(() -> FileDevice.open(file, READ_ONLY))
-        .hasMessage(file + " has 511 bytes, less than one sector of 512");
+        .hasMessage(file + " has 511 bytes, less than one sector of 512 bytes");
   }
 
   @Test

@@ -132,7 +132,7 @@ class MemberLayoutTest {
     assertThat(layout.on(65535))
         .isEqualTo(
             new Outcome.Refused(
-                "too small: the device has 65535 sectors; metadata takes 2048 and data 63488"));
+                "too small: the device has 65535 sectors; metadata takes 2048 and the data needs 63488"));
   }
 
   @Test
@@ -152,7 +152,7 @@ class MemberLayoutTest {
     // 256 slots need more than 1 MiB, which is all that the device has.
     assertThat(refusal(4100, 0, BitmapKind.CLUSTERED, 256, 0))
         .isEqualTo(
-            "too small: the device has 4100 sectors; metadata takes 6144 and data at least 10");
+            "too small: the device has 4100 sectors; metadata takes 6144 and the data needs at least 10");
     assertThat(refusal(16 * TIB, 0, BitmapKind.CLUSTERED, 4, 4096))
         .contains("the maximum is 268435456: use chunks of at least 65536 bytes");
   }

@@ -111,7 +111,7 @@ class MemberMetadataTest {
                 assertThat(u.reason())
                     .isEqualTo(
                         "data_offset 2048 + data_size 63488 reach past the device's 40000 sectors:"
-                            + " the device was truncated, or this is not the disk it was"));
+                            + " the device was truncated, or is a different disk"));
     assertThat(metadata.bitmapHeaders()).hasSize(4);
   }
 

@@ -300,7 +300,7 @@ class SuperblockCodecTest {
     builder.bblogSize(0);
     assertThatIllegalArgumentException()
         .isThrownBy(() -> builder.devRoles(roles(1921)).build())
-        .withMessage("1921 roles; at most 1920");
+        .withMessage("1921 roles exceed the maximum of 1920");
     assertThatIllegalArgumentException()
         .isThrownBy(() -> builder.devRoles(ImmutableIntArray.of(0x10000)).build())
         .withMessage("role 65536 is not in 0..65535");

@@ -235,7 +235,7 @@ final class DiskPathFailureCheck {
         return true;
       }
       if (suspect && array.isBack(number)) {
-        LOG.log(Level.INFO, "member {0} responds again after an outage", number);
+        LOG.log(Level.INFO, "member {0} is responding again after an outage", number);
         return true;
       }
       if (array.withAbandonedWrites().contains(number) && array.canDoWithout(Set.of(number))) {

@@ -23,7 +23,7 @@ public record DiskPathLossReason(Optional<String> disk, OptionalInt reachedBy, S
         disk.map(d -> "this node cannot reach " + d)
             .orElse("this node cannot apply a change made by the other nodes");
     String who =
-        reachedBy.isPresent() ? ", node " + names.apply(reachedBy.getAsInt()) + " does" : "";
+        reachedBy.isPresent() ? ", but node " + names.apply(reachedBy.getAsInt()) + " can" : "";
     return what + who + ": " + reason;
   }
 }

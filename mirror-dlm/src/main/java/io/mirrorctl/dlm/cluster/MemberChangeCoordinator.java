@@ -110,7 +110,7 @@ final class MemberChangeCoordinator {
       transactWithToken(change);
     } catch (IOException e) {
       if (inbox.control().isPresent() && !paths.isLost()) {
-        halt.accept("a change of the members: " + e.getMessage());
+        halt.accept("a change of the members failed: " + e.getMessage());
       }
       throw e;
     } finally {

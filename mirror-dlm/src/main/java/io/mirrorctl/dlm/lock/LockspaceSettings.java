@@ -42,7 +42,7 @@ public record LockspaceSettings(int slots, Map<String, String> parameters) {
   private static void checkText(String text) {
     Preconditions.checkArgument(
         text.getBytes(StandardCharsets.UTF_8).length <= MAX_TEXT_BYTES,
-        "a parameter's name and text have at most %s bytes: '%s'",
+        "a parameter's name and value must each have at most %s bytes: '%s'",
         MAX_TEXT_BYTES,
         text);
   }

@@ -275,7 +275,7 @@ final class ClusterJoinProcedure {
           if (result instanceof CommitResult.Refused(int index, var reason)
               && !(index == 0 && reason == CommitResult.Reason.EXISTS)) {
             fault(
-                "the cluster's initial records cannot be created: part %d, %s"
+                "the cluster's initial records cannot be created: operation %d of the commit failed with %s"
                     .formatted(index, reason));
           } else {
             readSettings();

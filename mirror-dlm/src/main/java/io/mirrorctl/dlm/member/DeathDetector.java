@@ -546,7 +546,7 @@ final class DeathDetector {
         switch (fenceState(id)) {
           case NOT_ASKED -> why;
           case GRACE_PERIOD ->
-              "%s, the fence agent is asked in %d ms unless the node comes back"
+              "%s, the fence agent will be called in %d ms unless the node returns"
                   .formatted(
                       why,
                       Math.max(

@@ -103,7 +103,7 @@ final class MembershipOperations {
         (_, failure) -> {
           if (failure != null) {
             String text =
-                "%s did not %s cleanly because its I/O could not be held: %s"
+                "%s did not %s cleanly because its I/O could not be paused: %s"
                     .formatted(member.self().orElseThrow(), what, failure.getMessage());
             result.complete(new ServiceResult.NotMember(text));
             member.terminate(text);
@@ -289,7 +289,7 @@ final class MembershipOperations {
     }
     return member
         .change(now -> ClusterViewTransitionRules.accused(now, self, accused))
-        .thenApply(outcome -> answer(outcome, accused + " must now show that it still responds"));
+        .thenApply(outcome -> answer(outcome, accused + " is being checked to see whether it still responds"));
   }
 
   CompletableFuture<ServiceResult> forceRegroup(String reason) {
@@ -324,7 +324,7 @@ final class MembershipOperations {
         .map(away ->
             new ServiceResult.Transient(
                 ("%s is unreachable (%s): a regroup now would pause all I/O until that"
-                        + " node is declared dead, and a regroup follows then anyway")
+                        + " node is declared dead, which triggers a regroup anyway")
                     .formatted(away.id(), deaths.waiting(away).orElse("it is gone"))));
   }
 
@@ -418,7 +418,7 @@ final class MembershipOperations {
     if (member.isSuspended()) {
       return Optional.of(
           new ServiceResult.Transient(
-              "node %d: the ZooKeeper servers do not answer".formatted(member.settings().node())));
+              "node %d: the ZooKeeper servers are not responding".formatted(member.settings().node())));
     }
     return Optional.empty();
   }

@@ -89,9 +89,9 @@ final class MembershipStateMachine {
     return CompletableFuture.completedFuture(
         phase == Phase.OVER
             ? new JoinResult.Fault(
-                "node %d: this membership is over (%s); create a new membership to join again"
+                "node %d: this membership has ended (%s); create a new membership to join again"
                     .formatted(settings.node(), phaseText))
-            : new JoinResult.Already("node %d is %s already".formatted(settings.node(), word())));
+            : new JoinResult.Already("node %d is already %s".formatted(settings.node(), word())));
   }
 
   private void startJoin(Duration timeout) {

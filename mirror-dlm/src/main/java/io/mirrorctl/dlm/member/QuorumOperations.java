@@ -76,7 +76,7 @@ final class QuorumOperations {
     if (member.isSuspended()) {
       return Optional.of(
           new QuorumResult.Transient(
-              "node %d: the ZooKeeper servers do not answer".formatted(member.settings().node())));
+              "node %d: the ZooKeeper servers are not responding".formatted(member.settings().node())));
     }
     return Optional.empty();
   }

@@ -151,7 +151,7 @@ final class BroadcastDeliveryProcedure {
           state.apply(envelope, _ -> complete(envelope, value, exclusive, false, next));
         } else {
           state.halt(
-              "message %d is partly delivered, but this node is at message %d"
+              "message %d is partly delivered, but the last message that this node applied is %d"
                   .formatted(
                       Integer.toUnsignedLong(envelope.sequence()),
                       Integer.toUnsignedLong(state.sequence())));

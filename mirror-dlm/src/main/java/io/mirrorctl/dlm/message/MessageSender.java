@@ -323,7 +323,7 @@ final class MessageSender {
         begin(exclusive);
       } else {
         state.halt(
-            "message %d was sent while this node was at message %d"
+            "message %d was sent, but the last message that this node applied is %d"
                 .formatted(
                     Integer.toUnsignedLong(sequenceOf(value)),
                     Integer.toUnsignedLong(state.sequence())));

@@ -104,7 +104,7 @@ public final class ClusterTextRecordStore {
     int bytes = text.getBytes(StandardCharsets.UTF_8).length;
     checkArgument(
         bytes <= MAX_BYTES,
-        "the record %s would have %s bytes, and at most %s are possible",
+        "the record %s would have %s bytes, but at most %s are allowed",
         name,
         bytes,
         MAX_BYTES);

@@ -282,7 +282,7 @@ final class EnsembleDiagnosis {
     if (answer.contains("not in the whitelist")) {
       return new Finding(Server.UP, "up, but does not report its state");
     }
-    return new Finding(Server.AWAY, "does not answer as ZooKeeper does" + hint());
+    return new Finding(Server.AWAY, "does not answer like a ZooKeeper server" + hint());
   }
 
   /**

@@ -124,7 +124,7 @@ final class TlsSettings {
     }
     if (file.password.isEmpty() && !file.text.contains(PORTABLE_KEY)) {
       throw file.unusable(
-          "has a key in another form than PKCS#8, or an encrypted one without its password;"
+          "has a key that is not in PKCS#8 format, or an encrypted key for which no password was given;"
               + " convert the key: openssl pkcs8 -topk8 -nocrypt -in KEY -out NEW");
     }
   }
@@ -151,7 +151,7 @@ final class TlsSettings {
     } catch (IllegalArgumentException e) {
       throw new StoreException(
           Kind.FILE_UNUSABLE,
-          "TLS file %s has no known format; use a .pem, .p12 or .jks file".formatted(file),
+          "TLS file %s has an unrecognized format; use a .pem, .p12 or .jks file".formatted(file),
           e);
     }
   }

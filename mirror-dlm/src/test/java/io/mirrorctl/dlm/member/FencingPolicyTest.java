@@ -242,7 +242,7 @@ class FencingPolicyTest {
     servers.expire(two.store().sessionId());
     servers.expire(three.store().sessionId());
     simulation.run(DeathDetector.OUTAGE_GRACE_PERIOD.minusSeconds(1));
-    assertThat(diagnostics(one).text()).contains("the fence agent is asked in");
+    assertThat(diagnostics(one).text()).contains("the fence agent will be called in");
     assertThat(diagnostics(one).peers()).noneMatch(Diagnostics.Peer::unfenced);
     one.node().stall();
     SimulatedMember twoAgain = asking(2, lives.getFirst()).join();

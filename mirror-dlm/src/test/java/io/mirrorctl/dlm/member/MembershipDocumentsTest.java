@@ -69,7 +69,7 @@ class MembershipDocumentsTest {
         "member 1/7 | member 4/7 | the members in the stored view are not sorted",
         "member 1/7 | member 1/9 | invalid or duplicate incarnation number",
         "member 3/9 | member 3/10 | invalid or duplicate incarnation number",
-        "9000 NEW_VIEW WON - | 9000 NEW_VIEW WON | 6 values, not 7",
+        "9000 NEW_VIEW WON - | 9000 NEW_VIEW WON | found 6 values, expected 7",
         "accuses 1/7 3/9 | denies 1/7 3/9 | was not expected",
       })
   void aBrokenViewIsRefusedByName(String was, String is, String why) throws Exception {

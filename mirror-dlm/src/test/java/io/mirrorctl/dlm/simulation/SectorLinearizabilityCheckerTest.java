@@ -185,7 +185,7 @@ class SectorLinearizabilityCheckerTest {
     history.powerCut();
     int last = history.write();
     assertThatThrownBy(() -> history.updated(0, last, false))
-        .hasMessageContaining("version 0 is there after a power cut");
+        .hasMessageContaining("version 0 reappeared after a power cut");
   }
 
   /** The first version preceded the second, which remained until the third was written. */
@@ -201,6 +201,6 @@ class SectorLinearizabilityCheckerTest {
     history.written(third, true);
     history.powerCut();
     assertThatThrownBy(() -> history.read(history.begin(), first))
-        .hasMessageContaining("version 1 is there after a power cut");
+        .hasMessageContaining("version 1 reappeared after a power cut");
   }
 }

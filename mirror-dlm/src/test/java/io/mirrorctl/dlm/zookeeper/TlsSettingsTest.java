@@ -57,15 +57,15 @@ class TlsSettingsTest {
     assertUntrusted(trust, Optional.of(wrong), "cannot be opened with the given password");
     assertUntrusted(key, password, "has no certificate that Java would trust");
     assertUntrusted(file("text.pem", "-----BEGIN -----"), NONE, "has no certificate that Java");
-    assertUntrusted(file("ca.pfx", "0"), NONE, "has no known format; use a .pem, .p12 or .jks");
+    assertUntrusted(file("ca.pfx", "0"), NONE, "has an unrecognized format; use a .pem, .p12 or .jks");
   }
 
   @ParameterizedTest
   @CsvSource({
     "PRIVATE KEY,         PRIVATE KEY, has no certificate; put key and certificate into one file",
     "CERTIFICATE,         CERTIFICATE, has no private key; put key and certificate into one file",
-    "RSA PRIVATE KEY,     CERTIFICATE, has a key in another form than PKCS#8",
-    "ENCRYPTED PRIVATE KEY, CERTIFICATE, has a key in another form than PKCS#8",
+    "RSA PRIVATE KEY,     CERTIFICATE, has a key that is not in PKCS#8 format",
+    "ENCRYPTED PRIVATE KEY, CERTIFICATE, has a key that is not in PKCS#8 format",
     "PRIVATE KEY,         CERTIFICATE, cannot be used: ",
   })
   void keysThatCannotBeUsed(String first, String second, String why) throws Exception {

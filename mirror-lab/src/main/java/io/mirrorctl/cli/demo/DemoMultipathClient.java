@@ -127,7 +127,7 @@ final class DemoMultipathClient implements Closeable {
   private void awaitReady(Path path) throws IOException {
     long since = env.millis();
     while (!isReady(path)) {
-      pause(since, "%s does not offer the disk".formatted(path.portal));
+      pause(since, "the disk is still not ready at %s".formatted(path.portal));
     }
   }
 

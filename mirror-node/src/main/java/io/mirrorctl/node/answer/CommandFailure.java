@@ -79,8 +79,8 @@ public record CommandFailure(ExitCode code, String text) {
       case MEDIUM ->
           message + "; the disk is failing at that location, or its file system is damaged";
       case BUSY -> message + "; first stop the program that is using it";
-      case GONE -> message + "; see whether the disk, or its server, is reachable";
-      case TIMEOUT -> message + "; see whether the disk, or its server, still works";
+      case GONE -> message + "; check that the disk or its server is reachable";
+      case TIMEOUT -> message + "; check that the disk or its server still works";
       case VOLATILE_LOSS, NOT_SUPPORTED, INVALID, CLOSED, OTHER -> message;
     };
   }

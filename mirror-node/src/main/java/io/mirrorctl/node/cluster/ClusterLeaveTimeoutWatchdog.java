@@ -68,7 +68,7 @@ final class ClusterLeaveTimeoutWatchdog implements AutoCloseable {
         "node {0} is exiting without leaving its cluster cleanly, because {1}. The"
             + " other nodes will take over when its lease expires",
         name,
-        away ? "ZooKeeper does not answer" : "that took too long");
+        away ? "ZooKeeper does not answer" : "leaving took too long");
     env.io().execute(node::close);
   }
 

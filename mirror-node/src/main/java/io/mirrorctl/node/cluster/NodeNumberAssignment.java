@@ -110,7 +110,7 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
       String other = known.names().get(number);
       if (other != null && (free.isPresent() || !reuse(known, seen, roll).isVacant(number))) {
         throw refused(
-            "number %d belongs to node %s; choose another, or leave --node-number out"
+            "number %d belongs to node %s; choose another, or omit --node-number"
                 .formatted(number, other));
       }
       return number;

@@ -65,7 +65,7 @@ record ShellCommandPredicate(String name, String command, Duration limit, Execut
     // Processes that the command started may keep its standard error open.
     String reason = said.completeOnTimeout("", 1, TimeUnit.SECONDS).exceptionally(_ -> "").join();
     return Optional.of(
-        "the %s ended with status %d%s"
+        "the %s exited with status %d%s"
             .formatted(name, process.exitValue(), reason.isEmpty() ? "" : ": " + reason));
   }
 

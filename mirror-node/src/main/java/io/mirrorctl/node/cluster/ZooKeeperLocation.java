@@ -40,7 +40,7 @@ public record ZooKeeperLocation(String servers, String root) {
     String path = address.substring(slash);
     checkArgument(
         root.isEmpty() || root.get().equals(path),
-        "--zookeeper %s and --zookeeper-root %s name two roots; leave one out",
+        "--zookeeper %s and --zookeeper-root %s specify different roots; omit one of them",
         address,
         root.orElse(""));
     return new ZooKeeperLocation(address.substring(0, slash), path);

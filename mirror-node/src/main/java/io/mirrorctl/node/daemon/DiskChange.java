@@ -28,7 +28,7 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
       case "spare" ->
           array.state().equals("degraded")
               ? disk + " takes the place of a missing member"
-              : "%s is a spare, without data until it takes a member's place; mirrorctl grow %s --members %d makes it a member"
+              : "%s is a spare and holds no data until it replaces a member; mirrorctl grow %s --members %d makes it a member"
                   .formatted(disk, array.name(), array.raidDisks() + 1);
       case "recovering", "replacing" -> disk + " is being rebuilt";
       case "in-sync" -> disk + " holds all data" + except(member.get().badBytes());
@@ -37,7 +37,7 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
   }
 
   private static String except(long badBytes) {
-    return badBytes == 0 ? "" : " but " + ByteSize.text(badBytes);
+    return badBytes == 0 ? "" : " except " + ByteSize.text(badBytes);
   }
 
   /** Returns the result of marking a disk as faulty. */
@@ -50,7 +50,7 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
         "%s is no longer used%s; mirrorctl remove %s %s removes it from the array"
             .formatted(
                 disk,
-                replaced ? ", and another takes its place" : "",
+                replaced ? ", and another disk takes its place" : "",
                 array.name(),
                 ShellQuoter.of(disk)),
         array);

@@ -35,7 +35,7 @@ public record HttpAddress(String host, int port) {
   }
 
   private static String expected(String text) {
-    return "HTTP address \"%s\" must be host:port, [ipv6]:port, or :port, which is for this host only"
+    return "HTTP address \"%s\" must be host:port, [ipv6]:port, or :port (reachable from this host only)"
         .formatted(text);
   }
 

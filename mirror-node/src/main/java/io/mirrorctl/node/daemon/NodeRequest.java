@@ -326,7 +326,7 @@ public sealed interface NodeRequest<A> {
     public Scrub {
       ArrayNameValidator.check(array);
       checkArgument(repair || from.isEmpty(), "a source member can be specified only for a repair");
-      checkArgument(!(repair && mend), "a repair already includes mend");
+      checkArgument(!(repair && mend), "mend cannot be combined with a repair, which already resolves every mismatch");
     }
 
     /** Returns a request that only compares the members. */

@@ -62,7 +62,7 @@ final class ChapSecretReader {
     if (Files.notExists(file)) {
       throw unusable(
           file,
-          "it is not there; write the secret of CHAP user %s into it on each node that serves iSCSI, and run chmod 600 %s"
+          "it does not exist; write the secret of CHAP user %s into it on each node that serves iSCSI, and run chmod 600 %s"
               .formatted(proof.user(), ShellQuoter.of(file.toString())));
     }
     if (!OWNER_PERMISSIONS.containsAll(Files.getPosixFilePermissions(file))) {
@@ -82,7 +82,7 @@ final class ChapSecretReader {
     if (secret.indexOf('\n') >= 0 || bytes < MIN_BYTES || bytes > MAX_BYTES) {
       throw unusable(
           file,
-          "a secret is one line of %d to %d bytes; write one that long"
+          "the secret must be one line of %d to %d bytes; write a secret of that length"
               .formatted(MIN_BYTES, MAX_BYTES));
     }
     return new IscsiTargetLookup.Credentials(proof.user(), secret);

@@ -281,7 +281,7 @@ public final class ClusterTargetStore implements TargetStore {
     Optional<String> text = record.read();
     if (text.isPresent()) {
       if (IscsiHeadRegistration.decode(text.get()).incarnation() != gone.incarnation()) {
-        throw new IOException(gone.node() + " is back");
+        throw new IOException(gone.node() + " has rejoined the cluster");
       }
       record.remove(); // The removal succeeds only for the version that was read.
     }

@@ -136,7 +136,7 @@ public final class InterlinkForwardingService implements LinkView, Closeable {
     }
     List<IscsiHeadsSnapshot.Head> two = now.linked();
     String why =
-        "the interlink connects only two nodes, which are %s and %s; %s is one too many"
+        "the interlink connects only two nodes, which are %s and %s; %s cannot use it as well"
             .formatted(two.get(0).entry().node(), two.get(1).entry().node(), node);
     return new InterlinkStatus(false, status.since(), Optional.of(why), status.connections());
   }

@@ -155,7 +155,7 @@ public final class IscsiHaAdminOperations {
           .formatted(array, to.node(), why.get());
     }
     if (why.isPresent()) {
-      throw refused("%s prefers the same node as before: %s".formatted(array, why.get()));
+      throw refused("the preferred master of %s was not changed: %s".formatted(array, why.get()));
     }
     return "%s prefers %s, which is its master whenever that node is available"
         .formatted(array, to.node());
@@ -179,7 +179,7 @@ public final class IscsiHaAdminOperations {
         .findFirst()
         .orElseThrow(() ->
             refused(
-                "%s serves no targets with other nodes; mirrorctl ha status shows the nodes that do"
+                "%s does not serve any multi-head target; mirrorctl ha status shows the nodes that do"
                     .formatted(named)));
   }
 

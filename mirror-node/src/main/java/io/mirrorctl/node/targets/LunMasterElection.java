@@ -332,7 +332,7 @@ final class LunMasterElection {
     }
     String node =
         Optional.ofNullable(now.all().get(head)).map(one -> one.entry().node()).orElse("it");
-    return Optional.of(node + (now.isUp(head) ? " does not have the array assembled" : " is away"));
+    return Optional.of(node + (now.isUp(head) ? " does not have the array assembled" : " is offline"));
   }
 
   /**

@@ -438,7 +438,7 @@ public final class MultiHeadTargetService implements Closeable {
       operations.clearPreference(gone);
       store.forget(gone);
       follow.follow();
-      return "%s is forgotten as a node that serves targets".formatted(gone.node());
+      return "%s was removed from the list of iSCSI heads".formatted(gone.node());
     });
   }
 

@@ -125,7 +125,7 @@ final class TargetLoginHandler implements IscsiTargetLookup {
         .connect(initiator, group, end)
         .orElseThrow(() ->
             new Unavailable(
-                "%s was denied to %s a moment ago".formatted(target, initiator.name())));
+                "access to %s has just been revoked for %s".formatted(target, initiator.name())));
   }
 
   @Override

@@ -115,7 +115,7 @@ public final class TargetOperations {
     var record = new TargetRecord(name, wanted.mode(), List.of(), List.of());
     served.store().put(record);
     served.add(record);
-    return "%s is created; next: mirrorctl target map %s ARRAY, then mirrorctl target allow %s INITIATOR"
+    return "%s was created; next: mirrorctl target map %s ARRAY, then mirrorctl target allow %s INITIATOR"
         .formatted(name, name, name);
   }
 
@@ -239,7 +239,7 @@ public final class TargetOperations {
       throws IOException {
     if (!served.replace(target, now, () -> served.store().put(now))) {
       throw refused(
-          "%s no longer allows those initiators, but a disk still has a request from them, which may take effect; see mirrorctl why"
+          "%s no longer allows those initiators, but a disk still has a request from them in flight, which may yet take effect; see mirrorctl why"
               .formatted(now.name()));
     }
   }

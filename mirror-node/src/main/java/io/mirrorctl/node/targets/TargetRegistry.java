@@ -167,9 +167,9 @@ public final class TargetRegistry {
         .orElseThrow(() ->
             refused(
                 other.isPresent()
-                    ? "node %s does not change targets, as %s serves them for the cluster; run the command on that node"
+                    ? "node %s cannot change the targets, because %s serves them for the cluster; run the command on that node"
                         .formatted(node, other.get())
-                    : "no node serves the cluster's targets now, and only one that does can change them; start one with --iscsi ADDR, or wait until it has taken over"));
+                    : "the targets cannot be changed, because no node serves the cluster's targets now; start one with --iscsi ADDR, or wait until one has taken over"));
   }
 
   /**
@@ -186,7 +186,7 @@ public final class TargetRegistry {
     return joint()
         .orElseThrow(() ->
             refused(
-                "node %s serves no targets, and only nodes that do can change them; %s"
+                "node %s serves no targets, so it cannot change them; %s"
                     .formatted(
                         node,
                         others.isEmpty()

@@ -48,10 +48,10 @@ class CommandFailureTest {
     assertThat(CommandFailure.of(new DeviceException(IoFailure.NO_SPACE, "pwrite: full")).text())
         .isEqualTo("pwrite: full; free some space on the underlying file system and try again");
     assertThat(CommandFailure.of(new DeviceException(IoFailure.GONE, "nbd://a/b: refused")).text())
-        .isEqualTo("nbd://a/b: refused; see whether the disk, or its server, is reachable");
+        .isEqualTo("nbd://a/b: refused; check that the disk or its server is reachable");
     assertThat(
             CommandFailure.of(new DeviceException(IoFailure.TIMEOUT, "nbd://a/b: silence")).text())
-        .startsWith("nbd://a/b: silence; see whether the disk, ");
+        .startsWith("nbd://a/b: silence; check that the disk or its server ");
     assertThat(
             CommandFailure.of(new DeviceException(IoFailure.BUSY, "a is in use by b; stop it"))
                 .text())

@@ -46,9 +46,9 @@ class ShellCommandFenceAgentTest {
   @Test
   void anyOtherStatusIsNotYetWithTheLastLineOfItsErrors() {
     assertThat(fence("echo one >&2; echo 'no power switch' >&2; exit 7"))
-        .isEqualTo(new Answer.NotYet("the fence command ended with status 7: no power switch"));
+        .isEqualTo(new Answer.NotYet("the fence command exited with status 7: no power switch"));
     assertThat(fence("exit 1"))
-        .isEqualTo(new Answer.NotYet("the fence command ended with status 1"));
+        .isEqualTo(new Answer.NotYet("the fence command exited with status 1"));
   }
 
   @Test

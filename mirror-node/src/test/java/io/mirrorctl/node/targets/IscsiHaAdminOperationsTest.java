@@ -44,7 +44,7 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
           .isEqualTo("n1 is not the master of vol any more");
       there.targets.leave();
       there.gates.close();
-      assertThat(here.targets.operations().forget("n2")).contains("n2 is forgotten");
+      assertThat(here.targets.operations().forget("n2")).contains("n2 was removed from the list of iSCSI heads");
     }
   }
 
@@ -93,7 +93,7 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
         until(() -> isWanted(busy));
       }
       assertThatThrownBy(answer::get)
-          .hasMessageContaining("n1 is still the master of vol: n2 is away");
+          .hasMessageContaining("n1 is still the master of vol: n2 is offline");
     }
   }
 
@@ -130,7 +130,7 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
       });
       assertThat(there.store.heads().all()).containsOnlyKeys(1, 2);
 
-      assertThat(there.targets.operations().forget("n1")).contains("n1 is forgotten");
+      assertThat(there.targets.operations().forget("n1")).contains("n1 was removed from the list of iSCSI heads");
 
       assertThat(there.store.heads().all()).containsOnlyKeys(2);
       assertThat(there.joint.heads().all()).containsOnlyKeys(2);
@@ -192,7 +192,7 @@ class IscsiHaAdminOperationsTest extends MultiNodeFixture {
       LunRecord _ = busy.enter(); // A disk does not respond on that head.
       assertThatThrownBy(() -> here.targets.operations().headOperations().failOver())
           .hasMessage(
-              "n1 is still the master of vol: another node does not release it, because a disk does not answer there or the node's death is not confirmed");
+              "n1 is still the master of vol: another node has not released it, because a disk on that node is not responding or the node's death is not confirmed");
       busy.leave();
 
       assertThat(here.targets.operations().headOperations().failOver())

@@ -414,7 +414,7 @@ public final class InterlinkConnectionManager implements Closeable {
   /** Records why the interlink is not connected. A reason that repeats is logged only once. */
   private void recordFailure(InterlinkPeer other, String why) {
     if (closed || status.up()) {
-      LOG.log(Level.DEBUG, "a connection of the interlink to {0} failed: {1}", other.name(), why);
+      LOG.log(Level.DEBUG, "an interlink connection to {0} failed: {1}", other.name(), why);
       return;
     }
     if (!status.trouble().equals(Optional.of(why))) {

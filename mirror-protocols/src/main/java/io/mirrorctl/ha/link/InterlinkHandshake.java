@@ -145,7 +145,7 @@ final class InterlinkHandshake {
         return text.toByteArray();
       }
       if (text.size() > MAX_TEXT_BYTES || part.length == 0) {
-        throw new ProtocolViolation("received a %s text that does not end".formatted(frame.kind()));
+        throw new ProtocolViolation("received a %s text that is too long or unterminated".formatted(frame.kind()));
       }
       frame = next();
       if (frame.kind() != first.kind()) {

@@ -285,7 +285,7 @@ final class ClientHandshake {
     }
     if (reply.type() != NbdProtocolConstants.REP_STORAGE
         || reply.data().remaining() != 2 * Long.BYTES) {
-      throw new ProtocolViolation("an invalid reply to the client's identification");
+      throw new ProtocolViolation("received an invalid reply to the client's identification");
     }
     ByteBuffer id = reply.data();
     server.reply(NbdProtocolConstants.OPT_IDENTIFY).mustBeAck();
@@ -348,13 +348,13 @@ final class ClientHandshake {
         return id;
       }
       if (reply.data().remaining() < 4 || id.isPresent()) {
-        throw new ProtocolViolation("an invalid reply to the request for one metadata context");
+        throw new ProtocolViolation("received an invalid reply to the metadata context request");
       }
       id = OptionalInt.of(reply.data().getInt());
       String name = UTF_8.decode(reply.data()).toString();
       if (!name.equals(NbdProtocolConstants.CONTEXT_BASE_ALLOCATION)) {
         throw new ProtocolViolation(
-            "a metadata context that was not requested: " + printable(name));
+            "received a metadata context that was not requested: " + printable(name));
       }
     }
     throw tooManyReplies();
@@ -410,7 +410,7 @@ final class ClientHandshake {
             default -> info.remaining();
           };
       if (info.remaining() != expected) {
-        throw new ProtocolViolation("export information with an invalid length");
+        throw new ProtocolViolation("received export information with an invalid length");
       }
       if (type == NbdProtocolConstants.INFO_EXPORT) {
         sizeAndFlags = Optional.of(info);
@@ -458,6 +458,6 @@ final class ClientHandshake {
   }
 
   private static ProtocolViolation tooManyReplies() {
-    return new ProtocolViolation("more than " + MAX_REPLIES + " replies to one option");
+    return new ProtocolViolation("received more than " + MAX_REPLIES + " replies to one option");
   }
 }

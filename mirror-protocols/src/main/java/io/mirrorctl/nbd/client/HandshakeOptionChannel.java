@@ -61,7 +61,7 @@ final class HandshakeOptionChannel {
       throw unsupported("the server speaks the oldstyle protocol, which cannot name exports");
     }
     if (style != NbdProtocolConstants.OPTION_MAGIC) {
-      throw new ProtocolViolation("unknown style 0x%016x".formatted(style));
+      throw new ProtocolViolation("the greeting has an unknown negotiation style 0x%016x".formatted(style));
     }
     need(2, "greeting");
     int flags = in.getShort();
@@ -170,7 +170,7 @@ final class HandshakeOptionChannel {
     }
     if (length < 0 || length > MAX_REPLY) {
       throw new ProtocolViolation(
-          "%s bytes of %s".formatted(Integer.toUnsignedString(length), during));
+          "a length of %s bytes is too large for the %s".formatted(Integer.toUnsignedString(length), during));
     }
     need(length, during);
     byte[] data = new byte[length];
@@ -265,7 +265,7 @@ final class HandshakeOptionChannel {
     }
     if (cause instanceof CertificateException
         && (said.contains("name matching") || said.contains("ubject alternative"))) {
-      return "its certificate is for another name (%s); if that is right, give the name in the URL as tls-hostname=NAME"
+      return "its certificate is for another name (%s); if this is the correct server, give that name in the URL as tls-hostname=NAME"
           .formatted(cause.getMessage());
     }
     if (said.contains("Received fatal alert")) {

@@ -68,7 +68,7 @@ public record NbdClientConfig(
         MAX_TIMEOUT);
     checkArgument(
         connections >= 1 && connections <= 16,
-        "%s connections is not in the range 1 to 16",
+        "the number of connections (%s) is not in the range 1 to 16",
         connections);
   }
 

@@ -404,7 +404,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
     sendLock.lock();
     try {
       if (stream.sending() == request) {
-        throw new ProtocolViolation("a reply to a " + request + " that has not been fully sent");
+        throw new ProtocolViolation("received a reply to a " + request + " that has not been fully sent");
       }
     } finally {
       sendLock.unlock();

@@ -83,7 +83,7 @@ record NegotiatedExport(
     int ourMaximum = (int) Math.min(largest, NbdProtocolConstants.DEFAULT_MAX_PAYLOAD);
     ourMaximum -= ourMaximum % ourMinimum;
     if (ourMaximum == 0) {
-      throw new ProtocolViolation("a maximum request size of only " + largest + " bytes");
+      throw new ProtocolViolation("the maximum request size is only " + largest + " bytes");
     }
     int ourPreferred = Math.min(Math.max(preferred, ourMinimum), Integer.highestOneBit(ourMaximum));
     return new BlockSizes(ourMinimum, ourPreferred, ourMaximum);
@@ -171,7 +171,7 @@ record NegotiatedExport(
   Optional<String> incompatibilityWith(NegotiatedExport now) {
     if (now.sizeBytes != sizeBytes) {
       return Optional.of(
-          "the export has %s bytes now and had %s"
+          "the export now has %s bytes instead of %s"
               .formatted(Long.toUnsignedString(now.sizeBytes), Long.toUnsignedString(sizeBytes)));
     }
     if (!has(NbdProtocolConstants.FLAG_READ_ONLY) && now.has(NbdProtocolConstants.FLAG_READ_ONLY)) {

@@ -33,7 +33,7 @@ final class ReadReplyChunkTracker {
   void add(long start, long size) throws ProtocolViolation {
     if (start < 0 || size <= 0 || start > length || size > length - start) {
       throw new ProtocolViolation(
-          "a chunk of %d bytes at %d in a read of %d bytes".formatted(size, start, length));
+          "a reply chunk of %d bytes at offset %d is invalid for a read of %d bytes".formatted(size, start, length));
     }
     long end = start + size;
     var before = pieces.floorEntry(start);
@@ -52,7 +52,7 @@ final class ReadReplyChunkTracker {
     }
     pieces.put(mergedStart, mergedEnd);
     if (pieces.size() > MAX_PIECES) {
-      throw new ProtocolViolation("a read is answered in more than " + MAX_PIECES + " pieces");
+      throw new ProtocolViolation("the reply to a read is split into more than " + MAX_PIECES + " pieces");
     }
   }
 

@@ -55,7 +55,7 @@ final class ReconnectingServerLink {
   private static final Failure SHARED_LOSS =
       new Failure(
           IoFailure.VOLATILE_LOSS,
-          "the connection was lost; the server may have lost writes, of this node or of others");
+          "the connection was lost; the server may have lost writes from this node or other nodes");
 
   private static final Failure STORAGE_LOSS =
       new Failure(
@@ -551,7 +551,7 @@ final class ReconnectingServerLink {
   private boolean failIfRetryLimitExpired() {
     boolean late = outage.expireIfDue();
     if (late) {
-      log(Level.WARNING, "the retry limit has expired; requests that fail: " + parked.size());
+      log(Level.WARNING, "the retry limit has expired; failed requests: " + parked.size());
       parked.fail(outage.failure());
     }
     return late;

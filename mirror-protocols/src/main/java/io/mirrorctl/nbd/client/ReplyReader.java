@@ -206,7 +206,7 @@ final class ReplyReader {
   private void mustBe(boolean sane) throws ProtocolViolation {
     if (!sane) {
       throw new ProtocolViolation(
-          "a chunk of type %d and %s bytes in reply to a %s"
+          "received a chunk of type %d and %s bytes, which is invalid in reply to a %s"
               .formatted(chunkType, Integer.toUnsignedString(chunkLength), request));
     }
   }

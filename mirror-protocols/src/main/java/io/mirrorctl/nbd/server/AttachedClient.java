@@ -190,7 +190,7 @@ final class AttachedClient {
           line.probe(true);
         }
         if (line.isUnresponsive()) {
-          session.cut("closed, its host does not answer", Level.WARNING);
+          session.cut("closed because the client's host does not respond", Level.WARNING);
         }
       }
       TimeUnit.NANOSECONDS.timedWait(this, POLL_INTERVAL_NANOS);

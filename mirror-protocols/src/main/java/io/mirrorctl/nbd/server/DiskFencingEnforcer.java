@@ -164,7 +164,7 @@ public final class DiskFencingEnforcer {
   private void fenceEarlierIncarnations(NodeIdentity who) throws IOException, InterruptedException {
     fenceUpTo(
         List.of(who.peer(who.node(), Math.max(0, who.incarnation() - 1))),
-        "the node is back as " + who);
+        "the node has reconnected as " + who);
   }
 
   /**
@@ -248,7 +248,7 @@ public final class DiskFencingEnforcer {
         victims.put(user.connection(), node);
       }
     }
-    String why = "closed, %s reports that the client has lost this session".formatted(asker);
+    String why = "closed because %s reports that the client has lost this session".formatted(asker);
     victims.keySet().forEach(session -> session.cut(why, Level.INFO));
     awaitOver(victims);
   }
@@ -458,7 +458,7 @@ public final class DiskFencingEnforcer {
           }
           line.requestOpenCheck();
           if (line.isUnresponsive()) {
-            other.connection().cut("closed, its host does not answer", Level.WARNING);
+            other.connection().cut("closed because the client's host does not respond", Level.WARNING);
           }
         }
         TimeUnit.NANOSECONDS.timedWait(this, Math.min(left, POLL_INTERVAL_NANOS));

@@ -195,7 +195,7 @@ final class Export {
         continue; // This session belongs to another client, which resends only its own requests.
       }
       if (candidate.replaces(session)) {
-        session.cut("closed, its client has reconnected", Level.INFO);
+        session.cut("closed because the client has reconnected", Level.INFO);
       }
       if (session.isEnding()) {
         if (session.isChanging()) {
@@ -204,7 +204,7 @@ final class Export {
       } else if (!session.line().wasOpenAfter(arrival)) {
         session.line().requestOpenCheck();
         obstacle =
-            "another connection is too busy to determine whether its client is still"
+            "the server cannot yet determine whether the client of another, busy connection is still"
                 + " connected";
       }
     }

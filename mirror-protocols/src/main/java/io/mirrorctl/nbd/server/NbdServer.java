@@ -176,7 +176,7 @@ public final class NbdServer implements Closeable {
     ResourceUsageLimiter quota = connectionQuota;
     if (!connectionQuota.tryTake()) {
       String full =
-          "there are %d connections already, and no more are served at a time"
+          "the server has reached its limit of %d connections"
               .formatted(server.config().connections());
       LOG.log(Level.WARNING, "nbd {0}: connection refused: {1}", peer, full);
       if (!refusalQuota.tryTake()) {

@@ -86,7 +86,7 @@ record RequestValidator(BlockDevice device, int flags, boolean allocation, int m
         && Long.compareUnsigned(length, maxRequest) > 0) {
       return new RequestError(
           dontFragment ? NbdProtocolConstants.EOVERFLOW : NbdProtocolConstants.EINVAL,
-          "%s bytes in one request; at most %d are allowed"
+          "the request is for %s bytes; at most %d are allowed"
               .formatted(Long.toUnsignedString(length), maxRequest));
     }
     long size = device.sizeBytes();
@@ -95,7 +95,7 @@ record RequestValidator(BlockDevice device, int flags, boolean allocation, int m
           type == NbdProtocolConstants.CMD_WRITE || type == NbdProtocolConstants.CMD_WRITE_ZEROES;
       return new RequestError(
           writes ? NbdProtocolConstants.ENOSPC : NbdProtocolConstants.EINVAL,
-          "%s bytes at offset %s reach beyond the export of %d bytes"
+          "%s bytes at offset %s extend beyond the end of the export (%d bytes)"
               .formatted(Long.toUnsignedString(length), Long.toUnsignedString(offset), size));
     }
     int block = device.blockSizes().minimum();

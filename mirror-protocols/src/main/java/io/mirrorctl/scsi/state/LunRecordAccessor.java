@@ -42,7 +42,7 @@ public class LunRecordAccessor implements Closeable {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   private static final String HELD_ELSEWHERE =
-      "another node does not release it, because a disk does not answer there or the"
+      "another node has not released it, because a disk on that node is not responding or the"
           + " node's death is not confirmed";
   private static final String OTHER_CHANGE = "another change to it is still in progress";
   private static final String OVER = "this node no longer serves it";
@@ -258,7 +258,7 @@ public class LunRecordAccessor implements Closeable {
         gate.releaseExclusive();
         exclusive = false;
         if (settled) {
-          obstacle = "a disk does not answer requests of this node";
+          obstacle = "a disk is not responding to requests from this node";
           if (!isPast(deadline)) {
             commands.pauseBeforeRetry();
           }

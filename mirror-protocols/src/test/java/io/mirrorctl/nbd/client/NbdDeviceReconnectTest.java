@@ -324,7 +324,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     awaitConnection(NbdStatus.Connection.GONE);
     assertThatExceptionOfType(DeviceException.class)
         .isThrownBy(() -> read(1))
-        .withMessageContaining("has %d bytes now and had %d".formatted(SIZE / 2, SIZE))
+        .withMessageContaining("now has %d bytes instead of %d".formatted(SIZE / 2, SIZE))
         .satisfies(e -> assertThat(e.failure()).isEqualTo(IoFailure.GONE));
     server.size = SIZE;
     awaitConnection(NbdStatus.Connection.CONNECTED);

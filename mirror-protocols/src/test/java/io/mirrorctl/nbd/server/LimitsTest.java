@@ -40,7 +40,7 @@ class LimitsTest {
           RawClient third = RawClient.greeted(server.address())) {
         RawClient.OptionReply refusal = third.go("vol").getLast();
         assertThat(refusal.type()).isEqualTo(NbdProtocolConstants.REP_ERR_POLICY);
-        assertThat(refusal.text()).contains("there are 2 connections already");
+        assertThat(refusal.text()).contains("has reached its limit of 2 connections");
         assertThat(first.structuredRead(0, 512)).containsOnly(0);
         assertThat(second.option(NbdProtocolConstants.OPT_STRUCTURED_REPLY))
             .isEqualTo(NbdProtocolConstants.REP_ACK);

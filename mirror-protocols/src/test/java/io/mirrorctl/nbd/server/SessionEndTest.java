@@ -192,7 +192,7 @@ class SessionEndTest {
       // The request limit is reached, so the server could not see a disconnect that follows the
       // queued requests.
       try (RawClient second =
-          RawClient.refused(server.address(), "vol", "another connection is too busy")) {
+          RawClient.refused(server.address(), "vol", "the client of another, busy connection")) {
         hold.release();
         for (int i = 0; i < 6; i++) {
           assertThat(client.chunk().error()).isZero();

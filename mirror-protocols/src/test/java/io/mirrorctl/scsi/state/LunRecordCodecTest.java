@@ -69,7 +69,7 @@ class LunRecordCodecTest {
   void aLaterVersionIsRefusedByName() {
     refused(
         TEXT.replace("mirrorctl-lun 1", "mirrorctl-lun 2"),
-        "it has version 2 of mirrorctl-lun, and this program knows version 1; use a newer one");
+        "it has version 2 of mirrorctl-lun, but this program supports version 1; use a newer release");
   }
 
   @Test
@@ -77,13 +77,13 @@ class LunRecordCodecTest {
     refused(TEXT + "colour blue\n", "line 18 was not expected: \"colour blue\"");
     refused(
         TEXT.replace("generation", "colour blue\ngeneration"), "line 7 should be \"generation\"");
-    refused(TEXT.replace("modes true false", "modes true false 3"), "line 4: 3 values, not 2");
+    refused(TEXT.replace("modes true false", "modes true false 3"), "line 4: found 3 values, expected 2");
     refused(TEXT.replace("modes true false", "modes true maybe"), "is not in the format");
     refused(TEXT.replace("reservation 3", "reservation 4"), "reservation of unknown type 4");
     refused(TEXT.replace("change PREEMPT", "change PAINT"), "PAINT");
     refused(TEXT.replace("preferred 2", "preferred 0"), "port group 0");
     refused(TEXT.replace("master 1 ", "master 65536 "), "port group 65536");
-    refused(TEXT.substring(0, TEXT.length() - 1), "line 17: it is cut off");
+    refused(TEXT.substring(0, TEXT.length() - 1), "line 17: the record is truncated");
     refused("", "line 1 should be \"mirrorctl-lun\"");
   }
 

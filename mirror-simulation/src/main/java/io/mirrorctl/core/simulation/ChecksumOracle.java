@@ -169,7 +169,7 @@ public final class ChecksumOracle {
     long bytes = superblock(inSync.getFirst()).getLong(SIZE) * SECTOR;
     long at = Math.ceilDiv(bytes, BLOCK) * BLOCK;
     List<ByteBuffer> labels = copies(inSync, at, "MirrorSumsLabel\n", bytes);
-    Invariant.check(!labels.isEmpty(), "I13: %s have the checksum flag, and no label", inSync);
+    Invariant.check(!labels.isEmpty(), "I13: %s have the checksum flag but no checksum label", inSync);
     ByteBuffer label = labels.getFirst();
     var layout =
         new Layout((int) (bytes / BLOCK), at, label.getInt(NUMBER), label.getInt(VALUES_PER_PAGE));

@@ -63,14 +63,14 @@ final class AllHostsCrashScenario {
   }
 
   private SimulatedZooKeeperBackup backUpWhileDegraded() {
-    world.await("the array is whole before a backup", world::isInSyncOnAllNodes);
+    world.await("all members are in sync before a backup", world::isInSyncOnAllNodes);
     failMember.accept(any(world.hosts()));
     simulation.run(CHANGE_TIME);
     return new SimulatedZooKeeperBackup(world.servers());
   }
 
   private void crashAroundChange() {
-    world.await("the array is whole before a blackout", world::isInSyncOnAllNodes);
+    world.await("all members are in sync before a blackout", world::isInSyncOnAllNodes);
     switch (simulation.random().nextInt(3)) {
       case 0 -> crashAtCommit = true;
       case 1 -> world.moments().await(Optional.empty(), Moment.CHANGE, 1, _ -> crashAll());

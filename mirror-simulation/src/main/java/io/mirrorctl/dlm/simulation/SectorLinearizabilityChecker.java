@@ -131,7 +131,7 @@ final class SectorLinearizabilityChecker {
     Version found = versions.get(version);
     Invariant.check(
         !found.gone,
-        "sector %d: version %d is there after a power cut, although a durable write had"
+        "sector %d: version %d reappeared after a power cut, although a durable write had"
             + " replaced it",
         sector,
         version);

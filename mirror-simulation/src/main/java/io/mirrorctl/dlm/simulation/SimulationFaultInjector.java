@@ -188,8 +188,8 @@ final class SimulationFaultInjector {
       world
           .trace()
           .log(
-              "FAULT: %s comes to %s number %d %s",
-              another ? "who writes when another" : "who", moment, times, what);
+              "FAULT: %s reaches %s number %d %s",
+              another ? "a node that writes after another" : "the node that", moment, times, what);
       world
           .moments()
           .await(

@@ -151,10 +151,10 @@ public final class ArrayCommands {
       Optional<NodeRequest.Autostart.Names> autostart = askIfKnown(new NodeRequest.Autostart());
       if (autostart.isPresent() && autostart.get().configured().contains(name)) {
         console.note(
-            "%s starts again with the node, because the node's configuration lists it", name);
+            "%s starts again when the node restarts, because the node's configuration lists it", name);
       } else if (autostart.isPresent() && autostart.get().remembered().contains(name)) {
         console.note(
-            "%1$s starts again with the node; to stop it permanently on all nodes, run mirrorctl stop %1$s --forget",
+            "%1$s starts again when the node restarts; to stop it permanently on all nodes, run mirrorctl stop %1$s --forget",
             name);
       }
       console.print(

@@ -291,7 +291,7 @@ public final class CreateCommand extends DiskSubcommand {
     }
     console.print(report);
     if (disks.size() == 1) {
-      console.note("an array of one member survives no failure until you add a second member");
+      console.note("an array of one member has no redundancy until you add a second member");
     } else if (members.size() == 1) {
       console.note(
           "nothing is mirrored until you add a disk: mirrorctl add %s DISK", ShellQuoter.of(name));
@@ -392,7 +392,7 @@ public final class CreateCommand extends DiskSubcommand {
   static int checkLogicalBlock(int bytes) {
     checkArgument(
         Superblock.isLogicalBlockSize(bytes),
-        "--logical-block-size %s: 512, 1024, 2048 or 4096 is expected, or 0",
+        "--logical-block-size %s: the value must be 512, 1024, 2048 or 4096, or 0",
         bytes);
     return bytes;
   }

@@ -139,7 +139,7 @@ final class DataDamageReportFormatter {
           "restore the damaged files from a backup; or accept the damage, which keeps one copy and discards the others: mirrorctl repair %s"
               .formatted(array);
       case DIFFERING ->
-          "to repair the differences that checksums can decide: mirrorctl check %s --mend"
+          "to repair the differences where checksums identify the correct copy: mirrorctl check %s --mend"
               .formatted(array);
       case UNCERTAIN ->
           "uncertain sectors are normal where a crash interrupted a write; verify the affected files, and then clear the list: mirrorctl check %s --acknowledge"

@@ -124,8 +124,8 @@ final class NbdListenOptions {
     }
     String who =
         allowed.isEmpty()
-            ? "anybody there"
-            : "anybody at " + allowed.stream().map(AddressRange::toString).collect(joining(", "));
+            ? "anyone on those hosts"
+            : "anyone at " + allowed.stream().map(AddressRange::toString).collect(joining(", "));
     addresses.stream()
         .filter(NbdListenOptions::isOpenToOthers)
         .forEach(address ->

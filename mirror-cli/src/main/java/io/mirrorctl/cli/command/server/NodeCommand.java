@@ -225,7 +225,7 @@ public final class NodeCommand extends DiskSubcommand {
   private NodeConfig config(ScanConfig scan, List<WantedTarget> targets) throws IOException {
     String called =
         name.orElseThrow(() ->
-            usage("Missing required option: '--name=NAME', or name: in the file of --config"));
+            usage("Missing required option: '--name=NAME', or the key name in the --config file"));
     if (called.isEmpty() || called.chars().anyMatch(c -> c <= ' ' || c == 127)) {
       throw usage("the node's --name \"%s\" is empty or contains whitespace", called);
     }

@@ -295,7 +295,7 @@ class CreateCommandTest {
     var run = Cli.run("create", "--", name, first, second);
 
     assertThat(run.code()).isEqualTo(2);
-    assertThat(run.err()).contains("a name has ");
+    assertThat(run.err()).contains("a name may contain ");
   }
 
   @ParameterizedTest
@@ -303,8 +303,8 @@ class CreateCommandTest {
     "--bitmap=clustered, specify its name with --cluster",
     "--nodes=3, specify its name with --cluster",
     "--bitmap=internal --cluster=lab, need a clustered bitmap",
-    "--cluster=a/b, a name has letters",
-    "--cluster=_lab, a name has letters",
+    "--cluster=a/b, a name may contain only letters",
+    "--cluster=_lab, a name may contain only letters",
     "--size=1000, a multiple of 1K",
     "--size=0, a multiple of 1K",
     "--size=x, is not a valid size",

@@ -102,7 +102,7 @@ class NodeConfigFileTest {
 
     assertThat(run.code()).isZero();
     assertThat(run.err())
-        .contains("debian:01:a1b2 cannot log in", "guest.secret", "it is not there", "chmod 600");
+        .contains("debian:01:a1b2 cannot log in", "guest.secret", "it does not exist", "chmod 600");
   }
 
   @Test
@@ -331,7 +331,7 @@ class NodeConfigFileTest {
   @Test
   void anInvalidAddressIsNamedWithItsOptionAndLine() throws IOException {
     assertThat(run("name: n1\nnbd: 10809").err())
-        .contains("--nbd: address \"10809\" is none of host:port", "node.yaml line 2");
+        .contains("--nbd: address \"10809\" must have the form host:port", "node.yaml line 2");
   }
 
   @Test

@@ -23,7 +23,7 @@ class ClusterOptionsTest {
           --cluster a/b --zookeeper h:1                                | cannot be a cluster's name
           --cluster c --zookeeper h                                    | expected a comma-separated list of host:port
           --zookeeper-root /r                                          | without --cluster
-          --cluster c --zookeeper h:1/r --zookeeper-root /s            | name two roots; leave one out
+          --cluster c --zookeeper h:1/r --zookeeper-root /s            | specify different roots; omit one of them
           --cluster c --zookeeper h:1/r,i:1/r                          | after the last server
           --cluster c --zookeeper h:1 --zookeeper-root r               | path "r" does not begin with /
           --cluster c --zookeeper h:1 --zookeeper-root /zookeeper      | belongs to ZooKeeper itself

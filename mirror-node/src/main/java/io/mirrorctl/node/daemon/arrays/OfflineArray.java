@@ -58,9 +58,9 @@ public record OfflineArray(
 
   String text() {
     return pathLost
-        ? "%s is not in use here until its disks answer again, which you can check now with assemble: %s"
+        ? "%s is offline on this node until its disks respond again (run assemble to retry now): %s"
             .formatted(name(), reason)
-        : "%s is not in use here until this node is back in its cluster: %s"
+        : "%s is offline on this node until the node rejoins its cluster: %s"
             .formatted(name(), reason);
   }
 

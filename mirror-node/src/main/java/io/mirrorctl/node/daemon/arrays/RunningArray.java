@@ -220,7 +220,7 @@ public final class RunningArray {
     changes.lockInterruptibly();
     try {
       if (stopped) {
-        throw ArrayException.failed(name() + " was stopped meanwhile");
+        throw ArrayException.failed(name() + " was stopped before the change could be applied");
       }
       change.apply();
     } finally {

@@ -592,7 +592,7 @@ public final class RunningArrayRegistry implements ClusterMembership.Tenant {
       array.stop();
       return first;
     } catch (IOException e) {
-      LOG.log(Level.ERROR, "stopping {0}: {1}", array.name(), e.getMessage());
+      LOG.log(Level.ERROR, "cannot stop {0} cleanly: {1}", array.name(), e.getMessage());
       return first == null ? e : first;
     }
   }

@@ -138,7 +138,7 @@ record DryRunDescriber(RunningArrayRegistry arrays) {
         victim.slots().stream()
             .map(slot -> "slot %d of %s".formatted(slot.slot(), slot.array()))
             .collect(joining(", "));
-    return "%s (number %d, incarnation %d, %s) would be ejected and its clients get errors; %s"
+    return "%s (number %d, incarnation %d, %s) would be ejected and its clients would get errors; %s"
         .formatted(
             victim.name(),
             victim.number(),

@@ -34,7 +34,7 @@ record NodeRemovalCommands(ClusterMembership membership, NodeTargetManager targe
    */
   String forget(String head) throws IOException {
     return downNode(head).filter(name -> !targets.known().hasHead(name)).isPresent()
-        ? "%s is already forgotten as a node that serves targets".formatted(head)
+        ? "%s has already been removed from the list of iSCSI heads".formatted(head)
         : targets.operations().forget(head);
   }
 

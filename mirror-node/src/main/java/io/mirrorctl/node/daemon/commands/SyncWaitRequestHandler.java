@@ -139,7 +139,7 @@ record SyncWaitRequestHandler(
 
   private boolean hasReached(RunningArray array, NodeRequest.Wait.Until until) throws IOException {
     if (arrays.find(array.name()) != array) {
-      throw ArrayException.failed(array.name() + " was stopped meanwhile");
+      throw ArrayException.failed(array.name() + " was stopped during the wait");
     }
     boolean idle = array.sync().isSettled() && slots.areOthersIdle(array);
     ArrayStatus status = array.status();

@@ -69,7 +69,7 @@ public final class ControlServer implements Closeable {
 
   private void admit(SocketChannel client) throws IOException {
     if (!socket.isAuthorized(client)) {
-      LOG.log(Level.WARNING, "control socket: refused a client of another user");
+      LOG.log(Level.WARNING, "control socket: refused a connection from another user");
       client.close();
       return;
     }

@@ -183,7 +183,7 @@ public final class NodeClient {
     return new CommandException(
         code,
         failed.message().startsWith(ControlConnection.UNKNOWN)
-            ? "the node at %s is of an older release, which does not support this request; restart the node with the current release"
+            ? "the node at %s runs an older release, which does not support this request; restart the node with the current release"
                 .formatted(socket)
             : failed.message());
   }

@@ -378,7 +378,7 @@ public final class AssemblyDiskSelector {
     for (String disk : older.names()) {
       others.add(
           new ProbeResult.Excluded(
-              ("%s is an older state of a member, or a copy; to keep it, add another disk"
+              ("%s is an outdated member or a copy of one; to keep it, add another disk"
                       + " instead. This command rebuilds it, and its current contents are lost:"
                       + " mirrorctl assemble %s %s")
                   .formatted(disk, name, typed)));
@@ -514,7 +514,7 @@ public final class AssemblyDiskSelector {
                     && !DiskSearchPatterns.isAmong(disk, atHand.names()))
             .collect(joining(" and "));
     if (!unnamed.isEmpty()) {
-      return "when it was last in use here the array had %s, which cannot be found now; specify the disk by its current name"
+      return "when the array last ran on this node, it included %s, which cannot be found now; specify the disk by its current name"
           .formatted(unnamed);
     }
     return (last.isEmpty() && atHand.missesAddedDisks()

@@ -198,12 +198,12 @@ public record AutoAssemblyDecision(String name, Optional<UUID> uuid, Verdict ver
     String cluster = member.cluster().isEmpty() ? "a cluster" : "cluster " + member.cluster();
     if (looker.cluster().isEmpty()) {
       return foreign(
-          "the array is for the nodes of %s, and this node belongs to none".formatted(cluster));
+          "the array belongs to %s, but this node is not in a cluster".formatted(cluster));
     }
     return member.cluster().isEmpty() || member.cluster().equals(looker.cluster().get())
         ? Optional.empty()
         : foreign(
-            "the array is for the nodes of %s, and this node belongs to cluster %s"
+            "the array belongs to %s, but this node belongs to cluster %s"
                 .formatted(cluster, looker.cluster().get()));
   }
 

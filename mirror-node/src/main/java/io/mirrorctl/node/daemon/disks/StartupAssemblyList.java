@@ -72,7 +72,7 @@ public final class StartupAssemblyList {
     return missed.isEmpty()
         ? Optional.empty()
         : Optional.of(
-            "the configuration of this node does not cover %s, which the array has now; %s"
+            "the configuration of this node does not cover %s, which the array now uses; %s"
                 .formatted(
                     String.join(" and ", missed), remedy(entry.get(), array, disks, missed)));
   }

@@ -116,7 +116,7 @@ final class ArrayHealthChecker {
       out.accept(
           finding(
                   ProblemCode.DATA_DAMAGED,
-                  "%d sectors of %s match their checksum on no disk"
+                  "%d sectors of %s do not match their checksum on any disk"
                       .formatted(damage.damagedSectors(), name))
               .advice(
                   "Re-add any missing disk, and run mirrorctl check %s --mend. Restore the files that remain damaged from a backup. To accept their current contents permanently instead, run:"

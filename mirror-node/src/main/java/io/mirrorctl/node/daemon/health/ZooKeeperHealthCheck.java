@@ -59,7 +59,7 @@ final class ZooKeeperHealthCheck {
             ProblemCode.ZOOKEEPER_SERVER_DOWN,
             "",
             server,
-            "The ZooKeeper server %s does not serve clients".formatted(server))
+            "The ZooKeeper server %s is not serving clients".formatted(server))
         .planned(true);
   }
 }

@@ -261,7 +261,7 @@ final class NodeLunArrayProvider implements LunArrayProvider {
         if (number == 0 && card.isPresent()) {
           LOG.log(
               Level.WARNING,
-              "{0}: the disks have no room for SCSI reservations, so they are stored only on this node",
+              "{0}: the disks have no room for SCSI reservations, which are therefore stored only on this node",
               array.name());
         }
         return number;

@@ -319,7 +319,7 @@ final class ArrayWaitChainBuilder {
       return "its turn to copy between members";
     }
     if (resource.equals("users")) {
-      return "NBD clients that may write, or a LUN, to leave the array";
+      return "NBD writers or a LUN to release the array";
     }
     if (resource.equals("message")) {
       return "its message to be written";

@@ -117,7 +117,7 @@ class ControlSocketTest {
 
       assertThatThrownBy(() -> new NodeClient(socket()).ask(new NodeRequest.Members()))
           .hasMessage(
-              "the node at %s is of an older release, which does not support this request; restart the node with the current"
+              "the node at %s runs an older release, which does not support this request; restart the node with the current"
                   + " release",
               socket());
       assertThat(answered).succeedsWithin(Duration.ofMinutes(1));

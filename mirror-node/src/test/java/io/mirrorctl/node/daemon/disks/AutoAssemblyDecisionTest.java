@@ -149,10 +149,10 @@ class AutoAssemblyDecisionTest {
     var shared = member("/a", ONE, "lab:vol", BitmapKind.CLUSTERED, "lab");
     var strange = member("/b", TWO, "other:vol", BitmapKind.CLUSTERED, "other");
 
-    assertThat(foreign(found(ALONE, Map.of(), shared).getFirst())).contains("belongs to none");
+    assertThat(foreign(found(ALONE, Map.of(), shared).getFirst())).contains("is not in a cluster");
     assertThat(request(found(IN_LAB, Map.of(), shared).getFirst()).array()).isEqualTo("vol");
     assertThat(foreign(found(IN_LAB, Map.of(), strange).getFirst()))
-        .contains("nodes of cluster other", "belongs to cluster lab");
+        .contains("array belongs to cluster other", "node belongs to cluster lab");
   }
 
   @Test

@@ -220,7 +220,7 @@ public final class AssembledArrayState {
           && !hasUnrecordedBitmap(candidate, plan.freshest())) {
         throw ArrayException.failed(
             candidate.disk()
-                + ": has no place for the array's write-intent bitmap; omit the disk and"
+                + ": its superblock reserves no space for the array's write-intent bitmap; omit the disk and"
                 + " add it again");
       }
     }

@@ -175,7 +175,7 @@ public record AssemblyPlan(
           successor.isPresent()
               ? "it was replaced: its role %d now belongs to the disk with number %d"
                   .formatted(own.role(), successor.getAsInt())
-              : "stale: it has events %d, the array continued without it to %d; re-add it"
+              : "stale: its event count is %d, but the array continued without it and reached %d; re-add it"
                   .formatted(own.events(), freshest.events()));
     }
     if (!own.keepsUpWith(freshest)) {
@@ -215,7 +215,7 @@ public record AssemblyPlan(
         && (hasRole || freshest.has(SuperblockFeature.CLUSTERED))) {
       return faulty(
           candidate,
-          "stale: it is a spare with events %d, the array continued without it to %d; add it again"
+          "stale: it is a spare with event count %d, but the array continued without it and reached %d; add it again"
               .formatted(own.events(), freshest.events()));
     }
     return hasRole

@@ -48,7 +48,7 @@ public record MissingMembers(
     if (alone && areAllRolesInSync()) {
       return numbers.stream()
           .map(number ->
-              "role %d: the disk that was to replace its member is missing; the member stays"
+              "role %d: the replacement disk is missing, so the original member stays in use"
                   .formatted(freshest.roleOf(number)))
           .toList();
     }

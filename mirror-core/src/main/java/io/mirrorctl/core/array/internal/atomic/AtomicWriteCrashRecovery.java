@@ -248,7 +248,7 @@ public final class AtomicWriteCrashRecovery {
 
   private void reportInterrupted(long offset, ByteBuffer written, String why) {
     notices.add(
-        "an atomic write was interrupted, and %s; of the %d bytes at byte %d some may be new and some old"
+        "an atomic write was interrupted, and %s; the %d bytes at byte %d may be partly old and partly new"
             .formatted(why, written.remaining(), offset));
   }
 

@@ -16,7 +16,7 @@ public final class DiskSizeCompatibilityChecker {
   public static void checkLogicalBlockSize(BlockDevice disk, int bytes) throws ArrayException {
     if (!Superblock.isLogicalBlockSize(bytes)) {
       throw ArrayException.failed(
-          "invalid logical blocks of %d bytes: the size must be 512, 1024, 2048 or 4096"
+          "invalid logical block size of %d bytes: the size must be 512, 1024, 2048 or 4096"
               .formatted(bytes));
     }
     int sector = disk.blockSizes().minimum();

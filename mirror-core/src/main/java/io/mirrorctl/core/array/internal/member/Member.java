@@ -174,7 +174,7 @@ public final class Member {
    */
   public MemberState failedElsewhere() {
     return new MemberState.Faulty(
-        device.trouble().orElse("failed on another node; mirrorctl detail says why there"));
+        device.trouble().orElse("failed on another node; run mirrorctl detail on that node to see why"));
   }
 
   /**

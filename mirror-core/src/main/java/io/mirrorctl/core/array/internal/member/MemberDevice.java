@@ -460,7 +460,7 @@ public final class MemberDevice extends DelegatingBlockDevice {
                     + " may still execute; try again when the server has been responding for"
                     + " 10 s")
                 .formatted(name())
-            : ("%s: %d writes that were sent to it before have not returned, and could"
+            : ("%s: %d earlier writes have not returned, and could"
                     + " still modify the disk; try again when the disk has completed them")
                 .formatted(name(), changes);
     return ArrayException.failed(what, new WritesInFlightException(name()));

@@ -107,7 +107,7 @@ public final class MemberIoQuiesceGate {
   public void exit() {
     lock.lock();
     try {
-      Invariant.check(passes > 0, "a pass was returned twice");
+      Invariant.check(passes > 0, "a request exited the I/O gate twice");
       if (--passes == 0) {
         drained.signalAll();
       }

@@ -219,7 +219,7 @@ public final class MemberSetCommitter {
                 .superblock()
                 .deviceUuid()
                 .equals(member.uuid())) {
-          throw ArrayException.failed(member + " is now another disk");
+          throw ArrayException.failed(member + " is no longer the disk that was added as a spare");
         }
       }
     }

@@ -308,7 +308,7 @@ class AssembledArrayStateTest {
     beginToReplaceTheFirst(disks, false);
     try (LocalMirror mirror = ArrayRig.assemble(ArrayRig.reopen(disks))) {
       assertThat(mirror.array().status().degraded()).isFalse();
-      assertThat(mirror.array().notices()).anyMatch(notice -> notice.contains("was to replace"));
+      assertThat(mirror.array().notices()).anyMatch(notice -> notice.contains("the replacement disk is missing"));
     }
   }
 

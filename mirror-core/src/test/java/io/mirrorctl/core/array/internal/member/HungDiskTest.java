@@ -198,7 +198,7 @@ class HungDiskTest {
       write(mirror, 0, 2, 4096);
       assertThatThrownBy(() -> mirror.array().members().reAdd("disk1"))
           .isInstanceOf(ArrayException.class)
-          .hasMessageContaining("1 writes that were sent to it before have not returned");
+          .hasMessageContaining("1 earlier writes have not returned");
       assertThatThrownBy(() -> mirror.array().members().dryRun().reAdd("disk1"))
           .hasMessageContaining("have not returned");
       mirror.array().members().remove("disk1");
