@@ -20,6 +20,7 @@ import java.util.stream.Collectors;
  * @param name unique among all planted bugs
  */
 public record PlantedBug(String name, List<Patch> patches) {
+  private static final Pattern TOKEN = Pattern.compile("\\w+|\\S");
 
   /**
    * A change to one class.
@@ -83,9 +84,7 @@ public record PlantedBug(String name, List<Patch> patches) {
   private String planted(String source, Patch patch) {
     Matcher place =
         Pattern.compile(
-                Arrays.stream(patch.right().strip().split("\\s+"))
-                    .map(Pattern::quote)
-                    .collect(Collectors.joining("\\s+")))
+                TOKEN.matcher(patch.right()).results().map(token -> Pattern.quote(token.group())).collect(Collectors.joining("\\s*")))
             .matcher(source);
     checkState(
         place.find(), "%s: %s has changed: it has no \"%s\"", name, patch.file(), patch.right());
